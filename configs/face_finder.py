@@ -8,32 +8,14 @@ It downloads MobileNetV4 (15 MB) and DINOv2-small (88 MB) once, both under Apach
 Hardware: one CPU core for about ten minutes.
 """
 
+_base_ = "_base_/head_finder.py"
+
 image_size = 128  # of the patches that are cut from the scenes
-head_side = 48.0
 scenes = "data/fairface/scenes/instances.json"
 
 model = dict(
     type="pipelines/instance_detection",
-    detector=dict(
-        type="detectors/heads",
-        noun="face",
-        proposer=dict(
-            type="detectors/centernet",
-            encoder=dict(
-                type="encoders/pretrained_unet",
-                num_landmarks=2,
-                name="mobilenetv4_conv_small",
-                weights="hf:timm/mobilenetv4_conv_small.e2400_r224_in1k@331fb803779522b685cf942e15f914fb6741c1eb",
-                layers=(2, 3),
-                widths=(32, 48),
-                attention_layers=0,
-                frozen_share=0.0,
-            ),
-            input_side=head_side,
-            crop_sides=(head_side / 2, head_side, 2 * head_side),
-        ),
-        encoder=dict(type="encoders/pretrained", layers=(11,), input_size=112),
-    ),
+    detector=_base_.head_finder,
 )
 losses = dict(centers=dict(type="losses/center_focal", deviation=0.12, side_weight=0.5))
 data = dict(
@@ -41,7 +23,7 @@ data = dict(
         type="datasets/instance_patches",
         annotations=scenes,
         image_size=image_size,
-        instance_side=head_side,
+        instance_side=_base_.head_side,
         rotation=35.0,
         zoom=0.5,
         paste=0.0,
@@ -72,3 +54,4 @@ train = dict(
     checkpoint_every=2000,
     measure_images=False,
 )
+del _base_.head_finder

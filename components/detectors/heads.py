@@ -20,8 +20,9 @@ from registry.protocols import Encoder, InstanceDetector
 from registry.roles import DETECTORS
 from registry.type_aliases import Array
 
+MAX_MARGIN, MAX_SIDE = 4, 4096  # so that no package asks for an image that fills the memory
 MIN_PROPOSAL_SCORE = 0.3
-MAX_REJECTED = 3  # proposals of one frame, after which the weaker ones are not tried
+MAX_REJECTED = 5  # proposals in a row, after which the weaker ones of a frame are not tried
 MAX_OVERLAP = 0.5  # two squares show one head if one's middle is within so many sides of the other
 MAX_ZOOM_IN = 2.0  # a small frame is enlarged by this factor at most
 CONTEXT = 2  # the side of the view in which a proposal is measured again, in its own sides
@@ -31,7 +32,7 @@ NUM_COMMON = 4  # directions of the backgrounds that it leaves out
 
 
 @DETECTORS.register_module("detectors/heads")
-class Heads(nn.Module):
+class HeadFinder(nn.Module):
     """proposer on an image pyramid -> each proposal again, from close by -> its likeness to heads.
 
     The proposer knows only the few backgrounds of its training, so it also proposes other things.
@@ -52,7 +53,7 @@ class Heads(nn.Module):
     Shapes:
         Batch with driving (B, 3, H, W) -> the proposer's Outputs, for training
     Raises:
-        ValueError: the proposer has no ``input_side``, or a size is not positive.
+        ValueError: the proposer has no ``input_side``, or a size is out of its range.
     Source: none
     """
 
@@ -72,8 +73,11 @@ class Heads(nn.Module):
         super().__init__()
         if not proposer.input_side or not encoder.out_channels:
             raise ValueError("the proposer needs an input_side, and the encoder out_channels.")
-        if not (margin > 0 and max_side > 0 and rank > 0):
-            raise ValueError("margin, max_side and rank must be above 0.")
+        if not (0 < margin <= MAX_MARGIN and 0 < max_side <= MAX_SIDE and rank > 0):
+            raise ValueError(
+                f"margin must be above 0 and at most {MAX_MARGIN}, max_side from 1 to {MAX_SIDE}, "
+                "and rank above 0."
+            )
         self.proposer, self.encoder, self.fills = proposer, encoder, proposer.fills
         self.noun, self.margin, self.max_side = noun, margin, max_side
         self._side = round(proposer.input_side)
@@ -93,9 +97,9 @@ class Heads(nn.Module):
         return [self._find_in_frame(frame, min_score) for frame in frames]
 
     def _find_in_frame(self, frame: Array, min_score: float) -> Detections:
-        heads, rejected = np.zeros((0, 4)), np.zeros((0, 3))
+        heads, rejected, num_failures = np.zeros((0, 4)), np.zeros((0, 3)), 0
         for proposal in self._propose(frame):
-            if len(rejected) == MAX_REJECTED:
+            if num_failures == MAX_REJECTED:
                 break
             if _overlaps(proposal, heads) or (square := self._settle(frame, proposal)) is None:
                 continue
@@ -104,9 +108,9 @@ class Heads(nn.Module):
             feature = self._describe([_cut(frame, square, self._side)[0]])
             score = float((feature @ self.subspace.T.to(feature)).square().sum().clamp_max(1))
             if score >= min_score:
-                heads = np.vstack((heads, (*square, score)))
+                heads, num_failures = np.vstack((heads, (*square, score))), 0
             else:
-                rejected = np.vstack((rejected, square))
+                rejected, num_failures = np.vstack((rejected, square)), num_failures + 1
         heads = heads[np.argsort(-heads[:, 3], kind="stable")]
         return Detections(heads[:, :2], self.margin * heads[:, 2], heads[:, 3])
 

@@ -13,6 +13,7 @@ from components.ops.grid import at_least_float32
 from components.rendering.animation import Rendering, as_renders, find_poses
 from components.rendering.heads import crops
 from components.rendering.heads.driving import HeadDriver
+from components.rendering.heads.following import HeadFollower
 from components.rendering.heads.painting import Crop, limit_change, make_warper
 from components.rendering.methods import find_layer_names
 from registry.composition.wiring import Wiring
@@ -188,17 +189,32 @@ class Heads(RenderingPipeline):
         adapt_scale: bool,
         source_pose: Landmarks | None = None,
         box: Sequence[int] | None = None,
+        initial_pose: Landmarks | None = None,
     ) -> Driver:
         """Return a function from a clip's frames to the poses of the source; see ``Renders``.
 
-        ``source_pose`` is what `find_subject` has found in the source, and ``box`` chooses the
-        clip's head. A frame without it keeps the last pose, with one warning.
+        ``source_pose`` is what `find_subject` has found in the source, and ``initial_pose`` what
+        a `follower` has in ``initial``. ``box`` chooses the clip's head. A frame without it keeps
+        the last pose, with one warning.
         """
-        pose, warps = source_pose or self.find_subject(source), self.motion is not None
+        if initial is not None and initial_pose is None:
+            [initial_pose] = self.follower(box)(initial)
         drive = HeadDriver(
-            self.instance_detector, self._look, pose, initial, adapt_scale, box, warps
+            self.follower(box),
+            source_pose or self.find_subject(source),
+            initial_pose,
+            is_relative=initial is not None,
+            adapt_scale=adapt_scale,
+            limit=self.motion is not None,
         )
         return lambda frames: drive(frames)  # a loaded model sets its mode only for a function
+
+    def follower(self, box: Sequence[int] | None = None) -> HeadFollower:
+        """Return a function from a clip's next frames to the poses of one head in them.
+
+        That is the largest of the first frame, or the one whose centre lies in ``box`` there.
+        """
+        return HeadFollower(self.instance_detector, self._look, box)
 
     @torch.no_grad()
     def renderer(

@@ -17,9 +17,9 @@ from registry.config.files import read_config
 from registry.config.locations import SHIPPED_CONFIG_DIR
 
 ARCHIVE = Path(__file__).with_name("former_configs.json.gz")
-# The configs whose model was corrected in 0.8.0 -> the keys by which a corrected model is known.
-# The name keypointgan_faces has passed to another pipeline in 0.11.0.
+# The configs whose model was corrected or replaced -> the keys by which today's model is known.
 CORRECTED = {
+    "flow_portraits.py": ("head_finder.type",),
     "keypointgan_faces.py": ("type",),
     "sanchez_celeba.py": (
         *("encoder.num_maps", "encoder.core_maps", "appearance_encoder.type", "decoder.type"),

@@ -114,7 +114,7 @@ def _headline_table(pairs: Sequence[str], entries: Sequence[Entry]) -> str:
 
 
 def _name(entry: Entry) -> str:
-    return overview.config_name(entry.name) if entry.weights == "none" else entry.name
+    return entry.config.stem if entry.weights == "none" and entry.config else entry.name
 
 
 def _label(entry: Entry, score: Score) -> str:

@@ -70,8 +70,9 @@ class BundledEntry:
 
 NOT_FOR = (
     "**It is not for** identifying or watching anyone, or for showing anyone in a way to which "
-    "they have not consented. FairFace is balanced over seven groups of origin, but how fair the "
-    "model is to each was not measured, and it has seen no child."
+    "they have not consented. How fair it is to people of different origin was not measured. "
+    "It has seen no child, and its faces were filtered by brightness, which may have dropped "
+    "darker skin more often."
 )
 KEYPOINTGAN_DESIGN = (
     "**It has learned from no picture with labelled points.** It has the two losses of "
@@ -141,8 +142,9 @@ ENTRIES = {
         "one peak, and lie on a part that looks alike in all faces.\n"
         "- The mask's area costs a little.\n"
         f"- A finder, which has learned from boxes, places the crop.\n\n{NOT_FOR}",
-        split="It learned from FairFace alone. The table under Results has the paper's regression, "
-        "fitted on 2,880 of MAFL's training faces and scored on 225 of its test faces.",
+        split="Its landmarks and layers are learned from FairFace alone. Its settings were chosen "
+        "on other faces of MAFL than are scored. The table under Results has the paper's "
+        "regression, fitted on 2,880 of MAFL's training faces and scored on 225 of its test faces.",
         failures=(
             FINDER_FAILURES,
             "Drawing a likeness. It paints a small, soft face from ten colours and textures, so "

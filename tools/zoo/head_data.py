@@ -78,7 +78,8 @@ def prepare_speakers(raw: Path, out: Path) -> None:
     `prepare_faces` needs, since the finder is trained first.
     """
     if not (faces := out.with_name("fairface")).exists():
-        prepare_faces(raw.with_name("faces_fairface"), faces)
+        prepare_faces(raw.with_name("faces_fairface"), partial := out / "fairface")
+        partial.rename(faces)  # whatever has that name is taken for complete
     finder = train("face_finder", work_dir="runs/face_finder", resume=True)
     cut_speakers(raw, out, load(finder.work_dir).detector)
 

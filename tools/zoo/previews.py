@@ -83,7 +83,8 @@ def draw_preview(model: Any, dataset: Any) -> Image.Image:
                 centred = future - future[-1].mean(axis=0)
                 panel.pose((centred + 1) * SIDE / 2 - 0.5, model.limbs())
         else:
-            images = to_tensor([item["target"] for item in items])
+            frames = [item["frames"][0] if "frames" in item else item["target"] for item in items]
+            images = to_tensor(frames)
             poses, edges = model.predict(images).landmarks.xy.numpy(), model.limbs()
             if not edges and has_keypoints(poses, items):
                 edges = getattr(dataset, "edges", ())

@@ -106,6 +106,10 @@ MOCAP = Recording(
     "<https://creativecommons.org/licenses/by/4.0/>.",
 )
 BY = "The terms of CC BY 4.0 are at <https://creativecommons.org/licenses/by/4.0/>."
+CONSENT = (
+    "FairFace's photographs are from Flickr, and the consent of those whom they show is not "
+    "documented. The London sitters consented to studies, without a word on training."
+)
 FACE_CREDIT = (
     "FairFace (Karkkainen and Joo, WACV 2021), the Face Research Lab London Set (DeBruine and "
     "Jones, 2017, doi:10.6084/m9.figshare.5047666.v5) and rooms of GMDCSA24 (Alam et al. 2024)"
@@ -124,8 +128,7 @@ RECORDINGS = {
         credit=FACE_CREDIT,
         prepare=prepare_faces,
         other_notices=("people_falls/LICENSE.txt", "face_prior_ict/LICENSE"),
-        terms=f"{BY} FairFace's photographs are from Flickr, and the consent of those whom they "
-        "show is not documented.",
+        terms=f"{BY} {CONSENT}",
     ),
     "oxford_cats": Recording(
         folder="cats_oxford",
@@ -151,7 +154,9 @@ RECORDINGS = {
         f"{FACE_CREDIT}",
         prepare=prepare_speakers,
         other_notices=("people_falls/LICENSE.txt",),
-        terms=f"{BY} GRID's licence was read in a copy of its page.",
+        terms=f"{BY} The clips are samples from papers on lip reading, which are taken for GRID's "
+        "by their names and look. Its licence was read in a third party's README, and which clips "
+        f"show one speaker is partly model-labelled. {CONSENT}",
     ),
     "mocap": MOCAP,
     "motion": replace(

@@ -55,6 +55,12 @@ WITHOUT_WEIGHTS = (
     "mocap-lsp",
     "named-ensemble",
 )
+# A name that has passed to a bundled model -> the entry that it stood for. Users may have runs of
+# that entry, and weights of their own under the name.
+RENAMED = {
+    "fomm-faces-flow": "fomm-faces-flow-clips",
+    "keypointgan-faces": "keypointgan-faces-small",
+}
 
 
 def is_former(name: str) -> bool:

@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING
 
 from zoo.catalog.entry import BUILTIN_PROVIDER, Method
 from zoo.catalog.entry import Entry as Entry
-from zoo.catalog.former import describe_former, is_former
+from zoo.catalog.former import RENAMED, describe_former, is_former
 from zoo.catalog.index_file import ZOO_DIR, Index, describe_error, read_index, warn_at_caller
 from zoo.errors import PluginError, UnknownEntryError, ZooError
 from zoo.package import strict_json
@@ -83,17 +83,25 @@ def find_entry(name: str) -> Entry:
     )
 
 
-def find_entry_of_config(config: str, architecture: str) -> Entry | None:
-    """Return the entry whose data and paper a model has that was trained by a config, if any.
+def find_entry_of_model(name: str, architecture: str, *configs: str) -> Entry | None:
+    """Return the entry whose data and paper a model has: that of its name, or else of its config.
 
     Args:
-        config: the name of the config, with or without its suffix.
-        architecture: the model's pipeline. A bundled model has its credits only for its own.
+        name: the model's own.
+        architecture: its pipeline. Only with the same one does it get a bundled model's credits.
+        configs: what its config may be called, with or without a suffix, the likeliest first.
     """
-    stem = config.removesuffix(".py").replace("-", "_")
-    entries = [e for e in all_entries().values() if e.config and e.config.stem == stem]
-    entries = [e for e in entries if e.folder is None or e.architecture == architecture]
-    return min(entries, key=lambda entry: entry.name != stem.replace("_", "-"), default=None)
+    entries = all_entries()
+    names = [name.replace("_", "-")]
+    for stem in (config.removesuffix(".py").replace("-", "_") for config in configs):
+        names.append(stem.replace("_", "-"))
+        names += [key for key, each in entries.items() if each.config and each.config.stem == stem]
+    for key in filter(entries.__contains__, names):
+        if entries[key].folder is None or entries[key].architecture == architecture:
+            return entries[key]
+        if key in RENAMED:
+            return entries[RENAMED[key]]
+    return None
 
 
 def is_known(name: str) -> bool:

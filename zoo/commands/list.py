@@ -14,7 +14,7 @@ from typing import Any
 
 from zoo.catalog import overview
 from zoo.catalog.entry import BUILTIN_PROVIDER, KINDS, Entry, Method
-from zoo.catalog.index import all_methods
+from zoo.catalog.index import all_methods, find_entry
 from zoo.catalog.subjects import SYNONYMS
 from zoo.cli.output import CommandResult, add_shared, format_table, notice
 from zoo.models import listing
@@ -117,8 +117,8 @@ def _format_method(method: Method, entries: Sequence[Entry]) -> Iterator[str]:
     if method.paper:
         yield from _wrap(f"{'Paper' if method.authors else 'It builds on'}: {method.paper}")
     for label, name in (("The paper's config", method.paper_config), ("On a CPU", method.start)):
-        if name:
-            yield f"{label}: keypoint-zoo train {overview.config_name(name)}"
+        if name and (config := find_entry(name).config):
+            yield f"{label}: keypoint-zoo train {config.stem}"
     for kind, title in {**KINDS, "": "Other entries"}.items():
         if members := [entry for entry in entries if entry.kind == kind]:
             yield from ("", f"{title}:")

@@ -14,6 +14,7 @@ from components.data.store.database import STORE_FILE
 from components.data.store.reader import FrameStore, is_prepared
 from components.data.tracking.subjects.find import LABEL_FREE_FINDER
 from components.data.tracking.subjects.selection import SubjectLike, format_selection
+from components.pipelines.heads import Heads
 from registry.advice import public_function
 from registry.config.loader import load_config
 from registry.config.options import parse_options
@@ -82,7 +83,7 @@ def distill(
 
     For photographs and sets without masks, a U-Net is trained with the config ``distilled_frames``.
     It takes what its teacher takes, so photographs are first cropped for a teacher that has learned
-    from crops.
+    from crops. A model of heads, such as ``keypointgan-faces``, teaches only from a video.
 
     Args:
         teacher: a model, as for ``zoo.load``.
@@ -115,6 +116,11 @@ def distill(
     clips = [] if is_prepared(data) else find_clips(data, skipped=[], left_out=LeftOut(OSError))
     is_video = any(is_filmed(clip.files, model) for clip in clips)
     is_video = is_video if clips else has_masked_video(FrameStore(data))
+    if isinstance(model, Heads) and not is_video:
+        raise ConfigError(
+            f"a student of '{teacher}' learns to follow one head in a video, and '{data}' is none. "
+            "For photographs, predict with the teacher itself."
+        )
     # A student suits one person, whereas the detector of animals also keeps several apart.
     wants_student = is_video and (subject is not None or noun_of(model) is PERSON)
     may_adapt = can_be_adapted(model) and not wants_student

@@ -41,7 +41,9 @@ def check_has_masks(model: Model, recording: Recording) -> None:
     has_own = is_student(model) and not recording.is_prepared
     if has_own or _draws_masks(model, recording) or _has_stored_masks(recording):
         return
-    if recording.is_prepared:
+    if isinstance(model, Heads):
+        problem = "but factorized-faces draws those of faces"
+    elif recording.is_prepared:
         problem = "and none is stored with its crops. Crop the recording itself, with --subject X,Y"
     else:
         problem = "but a subject finder can. Add --crop"

@@ -22,6 +22,7 @@ from components.data.media.part import to_part
 from components.data.media.recording import Recording
 from components.data.tracking.students.following import Observer
 from components.data.tracking.subjects.selection import SubjectLike, format_selection
+from components.pipelines.heads import Heads
 from registry.build import build
 from registry.contract import need
 from registry.errors import ConfigError
@@ -196,6 +197,11 @@ class Predictor:
         self._pose_search = choose_pose_search(model) if has_detector or crop is not False else None
         self.finds_subjects = has_detector or is_student(model) or self._pose_search is not None
         is_asked = bool(crop) or self.is_finder_given
+        if is_asked and isinstance(model, Heads):
+            raise ConfigError(
+                f"{name} finds the heads by itself. Leave out --crop, --finder and --subject. To "
+                "choose among several heads, give --regions."
+            )
         self.cropping: Cropping | None = None
         if is_asked or (crop is None and has_learned_crops(model) and not self.finds_subjects):
             self.cropping = Cropping.of_model(model, finder, self.given_subject, regions)
@@ -249,6 +255,11 @@ class Predictor:
 
     def restrict(self, recording: Recording) -> None:
         """Apply the user's regions and frames; raise ValueError if they do not suit a recording."""
+        if recording.is_prepared and isinstance(self.model, Heads):
+            raise ValueError(
+                "this model cuts its own crops of heads, and cannot use those of a prepared set. "
+                f"Give the recording itself: '{recording.path}'."
+            )
         if self.regions is not None and self.top_down is None and not recording.is_prepared:
             for region in (region for region in self.regions.regions if region.animals > 1):
                 raise ValueError(

@@ -29,9 +29,9 @@ from zoo.inference.diagnostics import Diagnostics
 from zoo.inference.people import PERSON, find_turn, noun_of
 from zoo.models.model import Model
 
-NO_HEAD = (
+NO_HEAD_FOUND = (
     "{name}: no {noun} was found. Its head must be upright, look roughly ahead, and be at least a "
-    "twentieth as wide as the picture."
+    "twentieth as wide as the picture's longer side."
 )
 
 
@@ -64,7 +64,7 @@ class Search:
         if not len(estimates.scores) and self.chain.detection.is_top_down:
             message = "{name}: no {noun} was found. If it shows one, it needs labels."
             if head := getattr(self.chain.pose.model.instance_detector, "noun", None):
-                noun, message = noun._replace(one=head), NO_HEAD
+                noun, message = noun._replace(one=head), NO_HEAD_FOUND
             if noun is PERSON:
                 message += " The bundled models often miss people whose chest is not in the frame."
             write_line(Finding("nothing_found", message, "info", name=name, noun=noun.one))

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from zoo.catalog import index
-from zoo.catalog.former import is_former
+from zoo.catalog.former import RENAMED, is_former
 from zoo.errors import ZooError
 from zoo.models import installed
 from zoo.models.locate import open_installed
@@ -57,7 +57,7 @@ def _check_installed() -> list[str]:
     problems, entries = [], index.all_entries()
     for name in installed.names():
         entry = entries.get(name)
-        if entry is None and is_former(name):  # its weights still load by that name
+        if (entry is None and is_former(name)) or name in RENAMED:  # these still load by name
             continue
         if entry is None or entry.weights != "none":
             reason = "there is no such entry" if entry is None else "the entry has its own"

@@ -7,7 +7,7 @@ from typing import Literal
 
 from zoo.catalog import index
 from zoo.catalog.entry import Entry
-from zoo.catalog.former import describe_former, is_former, was_bundled
+from zoo.catalog.former import RENAMED, describe_former, is_former, was_bundled
 from zoo.catalog.model_refs import Access, Reference, parse_reference
 from zoo.catalog.overview import no_weights_message
 from zoo.errors import (
@@ -41,11 +41,14 @@ def resolve_reference(
     """Return what a reference names, and its index row; None for paths and repositories.
 
     The name of a former entry has no row, and stands for the user's own weights of that name.
+    Weights that were installed before a bundled model took their name also keep it.
     """
     reference = parse_reference(ref, revision)
     if reference.kind != "name":
         return reference, None
     if _has_left(reference.value) and (own := _find_own_weights(reference, namespace)):
+        return own, None
+    if reference.value in RENAMED and (own := _find_own_weights(reference, namespace="")):
         return own, None
     entry = index.find_entry(reference.value)
     if reference.revision is None or entry.repo_id is not None:

@@ -1,7 +1,6 @@
 """Motion transfer: animate a source image with the motion of a driving video."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from itertools import batched, islice
@@ -21,6 +20,7 @@ from components.pipelines.heads import Heads
 from components.pipelines.portrait import Portrait
 from components.rendering.animation import as_renders, start_animation
 from components.rendering.heads import crops
+from components.rendering.heads.following import HeadFollower
 from components.rendering.methods import finds_subject
 from components.rendering.portrait.poses import LIMITED, LOST
 from components.rendering.relative_motion import pose_distance
@@ -237,11 +237,16 @@ def animate(
         renders.driver = lambda source, initial, adapt_scale: driver
         problems = driver.problems
         initial: Image | None = first_seen  # only its size counts
-    elif best_frame:
+    elif best_frame or (is_heads and start):
         seen = (each for _, each in inputs.iter_pairs())
         compared = track_progress(seen, video.expected_length, "comparing poses")
-        if is_heads:
-            start, initial = _find_nearest_head(whole, pose, compared)
+        if is_heads:  # it is followed from the start, since people may change places
+            follow, number = model.follower(driving_box), None if best_frame else start
+            start, anchor = _find_reference_head(whole, follow, compared, pose, number)
+            renders.driver = partial(
+                model.driver, source_pose=pose, box=driving_box, initial_pose=anchor
+            )
+            initial = first_seen  # only its size counts
         else:
             source_image = fit_image(inputs.canvas.region, model.preprocess.image_size)[0]
             start, initial = nearest_frame(model, source_image, compared, batch_size)
@@ -407,18 +412,25 @@ def nearest_frame(
     return best[1:]
 
 
-def _find_nearest_head(
-    drawing: Drawing, pose: Landmarks, frames: Iterable[Image]
-) -> tuple[int, Image]:
-    """Do what `nearest_frame` does, in whole frames of which at least one shows a head."""
+def _find_reference_head(
+    drawing: Drawing,
+    follow: HeadFollower,
+    frames: Iterable[Image],
+    pose: Landmarks,
+    number: int | None,
+) -> tuple[int, Landmarks]:
+    """Return a frame's number, and its pose of the followed head; by default, the nearest one.
 
-    def measure(numbered: tuple[int, Image]) -> float:
-        with suppress(ValueError):
-            found = drawing.find_subject(numbered[1], "the frame")
-            return float(pose_distance(crops.to_crop(found), crops.to_crop(pose)))
-        return np.inf
-
-    return min(enumerate(frames), key=measure)
+    Raises:
+        ValueError: that frame does not show the head.
+    """
+    poses = enumerate(follow(drawing.to_tensor([frame]))[0] for frame in frames)
+    candidates = poses if number is None else islice(poses, number, number + 1)
+    shown = [(index, found) for index, found in candidates if found is not None]
+    if not shown:
+        raise ValueError(f"the head is not found in frame {number}. Give another reference frame.")
+    own = crops.to_crop(pose)
+    return min(shown, key=lambda pair: float(pose_distance(crops.to_crop(pair[1]), own)))
 
 
 def iter_outputs(

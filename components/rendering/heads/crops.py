@@ -93,7 +93,7 @@ def align(xy: Tensor, own: Tensor, other: Tensor) -> Tensor:
 
 
 def concatenate(items: Sequence[Any]) -> Any:
-    """Join tensors, or like containers of them, along the batch; what one lacks is left out."""
+    """Join tensors, or like containers of them, along the batch; None if one of them is."""
     first = items[0]
     if len(items) == 1:
         return first

@@ -83,6 +83,14 @@ def test_installed_weights_still_load_by_a_former_name(name, package, tmp_path):
 
 
 @pytest.mark.slow
+def test_installed_weights_keep_a_name_that_a_bundled_model_has_taken(package, tmp_path):
+    shutil.copytree(package, tmp_path / "home/weights/keypointgan-faces")
+    assert zoo.info("keypointgan-faces").digest == zoo.info(package).digest
+    assert main(["pull", "keypointgan-faces", "--uninstall"]) == 0
+    assert zoo.info("keypointgan-faces").digest != zoo.info(package).digest
+
+
+@pytest.mark.slow
 def test_weights_in_a_namespace_still_load_by_a_former_name(package, tmp_path, monkeypatch):
     with serve(tmp_path / "hub", xet=False) as hub:
         use_hub(monkeypatch, hub.url, tmp_path / "cache")

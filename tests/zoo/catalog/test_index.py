@@ -23,7 +23,7 @@ from tests.support.platforms import posix_only
 from zoo.catalog import index
 from zoo.catalog import index_file as index_file_module
 from zoo.catalog.entry import Entry
-from zoo.catalog.index import find_entry, find_entry_of_config, register_index
+from zoo.catalog.index import find_entry, find_entry_of_model, register_index
 from zoo.catalog.model_refs import Reference, parse_reference
 from zoo.catalog.overview import no_weights_message
 from zoo.cli import app as app_module
@@ -273,11 +273,18 @@ def test_every_config_has_a_row_and_every_row_a_config():
     assert find_entry("factorized-bbc").config == ROOT / "configs/factorized_bbc.py"
 
 
-def test_a_run_on_ones_own_data_gets_no_credits_of_a_bundled_model():
-    assert find_entry_of_config("fomm_faces_flow.py", "pipelines/motion_transfer").dataset == "own"
-    assert find_entry_of_config("keypointgan_faces", "pipelines/heads").dataset == "fairface"
-    # a stored run of the config that had this name
-    assert find_entry_of_config("keypointgan_faces", "pipelines/reconstruction") is None
+@pytest.mark.parametrize(
+    ("name", "pipeline", "config", "expected"),
+    [
+        ("mine", "heads", "keypointgan_faces", "keypointgan-faces"),
+        ("mine", "head_forecast", "fomm_faces_flow_grid.py", "fomm-faces-flow"),
+        ("mine", "motion_transfer", "fomm_faces_flow.py", "fomm-faces-flow-clips"),
+        ("mine", "reconstruction", "keypointgan_faces", "keypointgan-faces-small"),
+        ("keypointgan-faces", "reconstruction", "", "keypointgan-faces-small"),
+    ],
+)
+def test_only_a_bundled_models_own_design_gets_its_credits(name, pipeline, config, expected):
+    assert find_entry_of_model(name, f"pipelines/{pipeline}", config).name == expected
 
 
 def test_an_installed_package_has_its_configs_inside(tmp_path, monkeypatch):

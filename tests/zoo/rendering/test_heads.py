@@ -158,11 +158,43 @@ def test_a_clip_is_followed_without_jitter_and_held_where_its_head_is_lost():
     model, larger = zoo.load(make("warped")), (150, 60, 28)
     clip = [scene((40, 60, 20))] * 2 + [scene((40, 62, 20), larger), scene(larger), scene()]
     drive = model.driver(tensor(scene((60, 50, 20))), tensor(clip[0]), False)
-    with pytest.warns(KeypointZooWarning, match="the cat is not found") as caught:
+    with pytest.warns(KeypointZooWarning, match="the head is not found") as caught:
         xy = drive(tensor(*clip)).xy
     assert len(caught) == 1
     assert torch.equal(xy[0], xy[1])
     assert (60 * (xy[:, 0, 1] + 1)).tolist() == pytest.approx([50, 50, 52, 52, 52], abs=0.3)
+
+
+def test_a_head_is_found_again_after_a_cut_though_another_was_seen():
+    other = (160, 30, 16)
+    clip = [scene((30, 90, 20), other), scene(other), scene(), scene(other, (100, 30, 20))]
+    poses = zoo.load(make("spline")).follower()(tensor(*clip))
+    assert [pose and round(float(100 * (pose.xy[0, 0, 0] + 1))) for pose in poses] == [
+        *(22, None, None, 92)
+    ]
+
+
+@pytest.mark.slow
+def test_the_reference_frame_has_the_head_that_was_followed_there():
+    # The two change places, and the other one becomes the larger.
+    for t, x in enumerate(range(30, 171, 35)):
+        write_png(Path(f"clip/{t}.png"), scene((x, 30, 20 - t), (200 - x, 90, 16 + t), apart=6))
+    assert run(f"animate {make('spline')} one.png clip --out out.gif --reference-frame 4") == 0
+    *_, last = iter_frames("out.gif")
+    assert eyes(last) == [52, 50, 68, 50]
+
+
+@pytest.mark.parametrize(
+    ("line", "advice"),
+    [
+        ("predict {} one.png --crop", "finds the heads by itself"),
+        ("predict {} one.png --masks", "factorized-faces draws those"),
+        ("distill {} one.png", "learns to follow one head in a video"),
+    ],
+)
+def test_nothing_else_cuts_its_crops(line, advice, capsys):
+    assert run(f"{line.format(make('spline'))} --out out") != 0
+    assert advice in capsys.readouterr().err
 
 
 @pytest.mark.slow
@@ -179,7 +211,7 @@ def test_an_animation_has_the_size_of_the_picture(flags, heights, searched):
     for t in range(2):
         frame = scene((40, 60 + 2 * t, 20), (150, 60 - 2 * t, 18))
         if flags == "--best-frame" and not t:  # only the second frame has level eyes
-            frame[63, 29:35, 0] = 255
+            frame[63, 30:34, 0] = 255
         write_png(Path(f"clip/{t}.png"), frame)
     assert run(f"animate {make('spline')} one.png clip --out out.gif {flags}") == 0
     frames = list(iter_frames("out.gif"))

@@ -103,14 +103,8 @@ def read_history(
         scores = read_scores(work_dir / "metrics.json")
     rows, date = scores or ((), datetime.now(UTC))
     record = read_run_record(saved, work_dir)
-    named, kind = index.all_entries().get(name.replace("_", "-")), cfg["model"]["type"]
-    if named is not None and named.folder is not None and named.architecture != kind:
-        named = None
-    entry = (
-        named
-        or index.find_entry_of_config(record.config or "", kind)
-        or index.find_entry_of_config(work_dir.resolve().name, kind)
-    )
+    configs = record.config or "", work_dir.resolve().name
+    entry = index.find_entry_of_model(name, cfg["model"]["type"], *configs)
     config = entry.config if entry is not None else None
     words = find_public_words(cfg, get_architecture(cfg), cfg.get("keypoint_names"))
     overrides = _find_overrides(cfg, config, words) if config is not None else None

@@ -8,8 +8,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from zoo.catalog.entry import Entry
-from zoo.catalog.index import all_entries, find_entry_of_config
+from zoo.catalog.index import all_entries, find_entry_of_model
 from zoo.catalog.overview import get_crop_scale, has_detector
 from zoo.errors import PublishRefusedError
 from zoo.formatting import format_number
@@ -153,7 +152,7 @@ def render_card(
     if folder and entry and entry.folder and folder.resolve() == entry.folder.resolve():
         reference = name
     architecture = config["architecture"]["type"]
-    entry = _find_entry(name, architecture, config["training"])
+    entry = find_entry_of_model(name, architecture, str(config["training"].get("config") or ""))
     about = dict.fromkeys(CREDIT_KEYS, "") | find_credits(name, architecture, config["training"])
     weights_terms = escape(license_fields.get("license_name") or license)
     weights_terms += ", see `LICENSE`." if license == "other" else "."
@@ -185,17 +184,9 @@ def render_card(
 
 def find_credits(name: str, architecture: str, training: Mapping[str, Any]) -> dict[str, str]:
     """Return those `CREDIT_KEYS` that a package's ``training`` states, or else its entry."""
-    entry = _find_entry(name, architecture, training)
+    entry = find_entry_of_model(name, architecture, str(training.get("config") or ""))
     values = {key: training.get(key) or getattr(entry, key, "") for key in CREDIT_KEYS}
     return {key: str(value) for key, value in values.items() if value}
-
-
-def _find_entry(name: str, architecture: str, training: Mapping[str, Any]) -> Entry | None:
-    """Return the entry of a package's name, or else that of its config."""
-    entry = all_entries().get(name)
-    if entry is not None and (entry.folder is None or entry.architecture == architecture):
-        return entry
-    return find_entry_of_config(str(training.get("config") or ""), architecture)
 
 
 def get_repo_id(text: str) -> str | None:
