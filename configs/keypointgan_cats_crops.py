@@ -16,5 +16,9 @@ root = "data/oxford_cats"
 eyes = (0, 1)
 edges = ((0, 1), (0, 2), (1, 2), (3, 4), (4, 5), (5, 6), (6, 7), (7, 8))
 
-model = dict(bottleneck=dict(spread=2.0, modes=0), prior=dict(critic=dict(noise=0.04)))
+model = dict(
+    bottleneck=dict(spread=2.0, modes=0),
+    rasterizer=dict(sigma=0.1),
+    prior=dict(critic=dict(noise=0.04)),
+)
 data = dict(prior=dict(edges=edges, flip_pairs=((0, 1), (3, 8), (4, 7), (5, 6)), mirror=True))

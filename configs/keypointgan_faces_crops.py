@@ -56,10 +56,10 @@ model = dict(
         prototypes=False,
     ),
     bottleneck=dict(
-        type="bottlenecks/near_prior", num_landmarks=num_landmarks, spread=6.0, modes=16
+        type="bottlenecks/near_prior", num_landmarks=num_landmarks, spread=15.0, modes=10
     ),
     rasterizer=dict(
-        type="rasterizers/limbs", edges=edges, image_size=image_size, map_size=16, sigma=0.1
+        type="rasterizers/limbs", edges=edges, image_size=image_size, map_size=16, sigma=0.07
     ),
     decoder=dict(
         type="decoders/features", num_landmarks=num_maps, appearance_channels=128, width=32
@@ -69,16 +69,16 @@ model = dict(
         type="priors/unpaired_poses",
         image_size=image_size,
         history=0,
-        critic=dict(type="critics/coordinates", in_channels=2 * num_landmarks, noise=0.02),
+        critic=dict(type="critics/coordinates", in_channels=2 * num_landmarks, noise=0.012),
     ),
 )
 losses = dict(
-    features=dict(type="losses/feature_reconstruction", background=1.0),
-    adversarial=dict(type="losses/adversarial", weight=0.06),
+    features=dict(type="losses/feature_reconstruction", background=1.0, unusual=2.0),
+    adversarial=dict(type="losses/adversarial", weight=0.1),
     critic=dict(type="losses/critic"),
-    mean=dict(type="losses/prior_mean", weight=10.0),
-    concentration=dict(type="losses/concentration", weight=0.003),
-    equivariance=dict(type="losses/equivariance_points", weight=2.0),
+    mean=dict(type="losses/prior_mean", weight=60.0),
+    concentration=dict(type="losses/concentration", weight=0.001),
+    equivariance=dict(type="losses/equivariance_points", weight=8.0),
 )
 data = dict(
     train=dict(root=root + "/train", **crops),

@@ -34,7 +34,11 @@ EXPRESSIONS = {
     ("browInnerUp", "browOuterUp"): (0.2, 0.6),
 }
 JAW, BROWS = slice(0, 17), slice(17, 27)
-BROW_OFFSET = 0.6  # centimetres by which ICT's vertices lie above iBUG's points of a brow
+# ICT's vertices lie elsewhere than iBUG's annotators put their points:
+BROW_OFFSET = 0.6  # centimetres by which a brow is lower
+JAW_TRIM = 0.02  # the share of its length by which the jaw's outline is shorter at each end
+LIP_SHIFT = 0.3  # of their distance, by which these points are nearer to the middle of their lip
+LIP_POINTS = [50, 52, 56, 58, 61, 63, 65, 67], [51, 51, 57, 57, 62, 62, 66, 66]
 
 CAT_NAMES = (
     *("left_eye", "right_eye", "mouth"),
@@ -60,6 +64,8 @@ def draw_face_poses(model_file: Path, count: int, rng: np.random.Generator) -> A
     shapes = model["mean"] + np.tensordot(identities, model["identity"], 1)
     shapes += np.tensordot(amounts, model["expression"], 1)
     shapes[:, BROWS, 1] -= BROW_OFFSET
+    beside, middle = LIP_POINTS
+    shapes[:, beside] += LIP_SHIFT * (shapes[:, middle] - shapes[:, beside])
 
     angles = rng.normal((0, MEAN_PITCH, 0), HEAD_TURNS, (count, 3)).clip(-MAX_TURN, MAX_TURN)
     shapes[:, JAW] = _find_outline(shapes, np.radians(angles[:, :1]))
@@ -67,6 +73,7 @@ def draw_face_poses(model_file: Path, count: int, rng: np.random.Generator) -> A
     turned = shapes @ Rotation.from_euler("yxz", angles, degrees=True).as_matrix().mT
     magnification = 1 / (1 - turned[..., 2] / rng.uniform(*CAMERA_DISTANCE, (count, 1)))
     points = magnification * (turned[..., 0] - 1j * turned[..., 1])
+    points[:, JAW] = list(map(_space_evenly, points[:, JAW]))
 
     own = points[:, ALIGNED_POINTS]
     places = ALIGNED_PLACES + ALIGNMENT_ERROR * _normal(rng, own.shape)
@@ -85,6 +92,13 @@ def _find_outline(shapes: Array, yaw: Array) -> Array:
     depth = np.maximum(shapes[:, [39, 42], 2].mean(axis=1, keepdims=True) - z, 0)
     tangent = np.arctan2(depth * np.abs(np.tan(yaw)), np.abs(x)) * (x * yaw > 0)
     return np.stack((x * np.cos(tangent), y, z + depth * np.sin(tangent)), axis=-1)
+
+
+def _space_evenly(jaw: Array) -> Array:
+    """Return the points (17,) of an outline at equal distances on either side of the chin."""
+    lengths = np.cumulative_sum(np.abs(np.diff(jaw)), include_initial=True)
+    ends = lengths[-1] * JAW_TRIM, lengths[len(jaw) // 2], lengths[-1] * (1 - JAW_TRIM)
+    return np.interp(np.interp(np.linspace(0, 2, len(jaw)), range(3), ends), lengths, jaw)
 
 
 def read_cat_poses(table: Path, copies: int, rng: np.random.Generator) -> Array:
