@@ -13,7 +13,7 @@ _base_ = "factorized_mafl.py"
 
 image_size = 80
 root = "data/fairface/celeba"
-face_box = (29, 70, 120, 120)  # it frames a face as the crop below does
+face_box = (35, 77, 107, 107)  # of the scored faces, from the forehead to the chin
 # the eyes, the nose and the mouth's corners; the brows, the cheeks and the chin
 anchors = (
     *((-0.28, -0.3), (0.28, -0.3), (0.0, 0.02), (-0.24, 0.31), (0.24, 0.31)),

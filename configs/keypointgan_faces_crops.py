@@ -56,7 +56,7 @@ model = dict(
         prototypes=False,
     ),
     bottleneck=dict(
-        type="bottlenecks/near_prior", num_landmarks=num_landmarks, spread=15.0, modes=10
+        type="bottlenecks/near_prior", num_landmarks=num_landmarks, spread=3.5, modes=20
     ),
     rasterizer=dict(
         type="rasterizers/limbs", edges=edges, image_size=image_size, map_size=16, sigma=0.07
