@@ -14,6 +14,7 @@ model = dict(
     image_pipeline=_base_.model,
     image_size=_base_.image_size,
     motion=dict(type="motions/landmark_spline"),
+    tta_flip_pairs=_base_.data.prior.flip_pairs,
     instance_detector=dict(_base_.head_finder, noun="cat", margin=1.25),
     predict_thresholds=dict(min_expected_score=0.5),  # below it, the finder has seen no head
 )
@@ -24,4 +25,5 @@ train = dict(
         image_pipeline="keypointgan_cats_crops:pipeline", instance_detector="cat_finder:detector"
     ),
 )
+evaluate = dict(max_items=64)
 del _base_.head_finder

@@ -5,7 +5,7 @@ CVPR 2020, figure 8; keypointgan_cathead.py has its own networks. No picture is 
 training. The base lists what differs from the paper. Nine points need no principal components.
 Expects data/oxford_cats, which this command writes before it trains this config:
 python tools/zoo/make_entry.py keypointgan-cats RECORDINGS
-It downloads DINOv2-small once (88 MB, Apache-2.0). Hardware: one CPU core for about ten minutes.
+It downloads DINOv2-small once (88 MB, Apache-2.0). Hardware: one CPU core for a quarter of an hour.
 """
 
 _base_ = "keypointgan_faces_crops.py"
@@ -22,3 +22,4 @@ model = dict(
     prior=dict(critic=dict(noise=0.04)),
 )
 data = dict(prior=dict(edges=edges, flip_pairs=((0, 1), (3, 8), (4, 7), (5, 6)), mirror=True))
+train = dict(iterations=1500, lr_factors=((0, 0.04), (100, 1.0), (450, 1.0), (1500, 0.01)))

@@ -16,6 +16,12 @@ model = dict(
     image_pipeline=_base_.model,
     image_size=_base_.image_size,
     motion=dict(type="motions/landmark_spline", openings=((60, 61, 62, 63, 64, 65, 66, 67),)),
+    tta_flip_pairs=(
+        *((j, 16 - j) for j in range(8)),  # jaw
+        *((j, 43 - j) for j in range(17, 22)),  # eyebrows
+        *((31, 35), (32, 34), (36, 45), (37, 44), (38, 43), (39, 42), (40, 47), (41, 46)),
+        *((48, 54), (49, 53), (50, 52), (59, 55), (58, 56), (60, 64), (61, 63), (67, 65)),
+    ),
     instance_detector=dict(_base_.head_finder, margin=1.25),
     predict_thresholds=dict(min_expected_score=0.5),  # below it, the finder has seen no head
 )
@@ -26,4 +32,5 @@ train = dict(
         image_pipeline="keypointgan_faces_crops:pipeline", instance_detector="face_finder:detector"
     ),
 )
+evaluate = dict(max_items=64)
 del _base_.head_finder

@@ -6,7 +6,7 @@ No picture is labelled in training. It keeps the paper's two losses: an image mu
 its drawn skeleton, and a critic must take the points for an unpaired pose.
 Expects data/fairface, which this command writes before it trains this config:
 python tools/zoo/make_entry.py keypointgan-faces RECORDINGS
-It downloads DINOv2-small once (88 MB, Apache-2.0). Hardware: one CPU core for about ten minutes.
+It downloads DINOv2-small once (88 MB, Apache-2.0). Hardware: one CPU core for a quarter of an hour.
 Replaced, as in keypointgan_frames.py:
 - The encoder is a small head on frozen features. It gives points, not a skeleton image, and these
   are kept to the poses' principal components in place of a regressor.
@@ -102,11 +102,11 @@ data = dict(
     ],
 )
 train = dict(
-    iterations=1500,
+    iterations=2200,
     batch_size=16,
     lr=3e-3,
     betas=(0.5, 0.99),
-    lr_factors=((0, 0.04), (100, 1.0), (450, 1.0), (1500, 0.01)),
+    lr_factors=((0, 0.04), (100, 1.0), (600, 1.0), (2200, 0.01)),
     panels_every=0,
     measure_images=False,
 )

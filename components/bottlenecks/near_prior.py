@@ -13,6 +13,8 @@ from registry.roles import BOTTLENECKS
 
 MIN_DEVIATION = 0.05  # of a keypoint in the prior, whose poses may be aligned at it
 
+MODE_NOISE = 0.03  # of a landmark; a mode that varies less than this is mostly noise
+
 
 @BOTTLENECKS.register_module("bottlenecks/near_prior")
 class NearPrior(Gaussian):
@@ -82,12 +84,15 @@ class NearPrior(Gaussian):
 
 
 def _project_on_modes(poses: Tensor, count: int) -> Tensor:
-    """Return the orthogonal projection (2 K, 2 K) on the shifts and the modes of poses (N, K, 2).
+    """Return the projection (2 K, 2 K) on the shifts and the modes of poses (N, K, 2).
 
     As complex numbers, a mode's multiples include its rotations, so no pose has to be aligned.
+    Each is damped as by a Wiener filter.
     """
     points = torch.view_as_complex(poses.double().contiguous())
-    modes = torch.linalg.svd(points - points.mean(dim=1, keepdim=True), full_matrices=False).Vh
+    _, values, modes = torch.linalg.svd(points - points.mean(dim=1, keepdim=True), False)
+    variances = values[:, None].square() / len(poses)
+    modes = modes * (variances / (variances + MODE_NOISE**2)).sqrt()
     shift = torch.ones_like(modes[:1]) / modes.shape[1] ** 0.5
     rows = torch.cat((shift, modes[:count]))
     basis = torch.view_as_real(torch.cat((rows, 1j * rows))).flatten(1)

@@ -9,12 +9,14 @@ import torch
 from torch import Tensor
 
 from components.base_pipeline import RenderingPipeline, predict_with_grad
+from components.bottlenecks.near_prior import NearPrior
 from components.ops.grid import at_least_float32
 from components.rendering.animation import Rendering, as_renders, find_poses
 from components.rendering.heads import crops
 from components.rendering.heads.driving import HeadDriver
 from components.rendering.heads.following import HeadFollower
 from components.rendering.heads.painting import Crop, limit_change, make_warper
+from components.rendering.heads.second_look import look_again
 from components.rendering.methods import find_layer_names
 from registry.composition.wiring import Wiring
 from registry.contract import Batch, Landmarks, Outputs, map_tensors, need
@@ -51,6 +53,8 @@ class Heads(RenderingPipeline):
         image_size: side of the crops.
         motion: moves the picture's own pixels with the landmarks, as ``motions/landmark_spline``
             does. Without it, the image pipeline draws the crop.
+        tta_flip_pairs: ``predict`` and ``infer`` also look at a mirrored view, in which these
+            landmarks change places and the head lies as the prior's poses do on average.
         tracker, predict_thresholds: as in ``pipelines/ensemble``.
         edges: pairs of landmarks that overlays join; by default, the image pipeline's limbs.
 
@@ -69,6 +73,7 @@ class Heads(RenderingPipeline):
         instance_detector: InstanceDetector,
         image_size: int,
         motion: MotionNetwork | None = None,
+        tta_flip_pairs: Sequence[Sequence[int]] | None = None,
         tracker: Tracker | OnlineTracker | None = None,
         predict_thresholds: Mapping[str, float | bool | Sequence[float]] | None = None,
         edges: Sequence[tuple[int, int]] = (),
@@ -81,7 +86,11 @@ class Heads(RenderingPipeline):
                 "use pipelines/head_forecast if the image_pipeline forecasts, and pipelines/heads "
                 "if it does not."
             )
+        bottleneck = getattr(image_pipeline, "bottleneck", None)
+        if tta_flip_pairs is not None and not isinstance(bottleneck, NearPrior):
+            raise ValueError("tta_flip_pairs needs bottlenecks/near_prior. Leave it out.")
         self.image_pipeline: Any = image_pipeline
+        self.tta_flip_pairs = tta_flip_pairs
         self.instance_detector, self.working_size = instance_detector, image_size
         self.motion, self.tracker, self.edges = motion, tracker, [(a, b) for a, b in edges]
         self.predict_thresholds = PredictThresholds.from_mapping(predict_thresholds)
@@ -103,7 +112,8 @@ class Heads(RenderingPipeline):
 
     def infer(self, batch: Batch) -> Outputs:
         """Return what the image pipeline infers from a batch of crops."""
-        return self.image_pipeline.infer(batch)
+        outputs: Outputs = self.image_pipeline.infer(batch)
+        return outputs if batch.driving is None else self._correct(outputs, batch.driving)
 
     @torch.no_grad()
     def predict(self, images: Tensor) -> Outputs:
@@ -112,11 +122,25 @@ class Heads(RenderingPipeline):
         Shapes:
             (B, 3, S, S) in [0, 1] -> Outputs with landmarks
         """
-        return predict_with_grad(self.image_pipeline, images)
+        return self._correct(predict_with_grad(self.image_pipeline, images), images)
 
     def find_landmarks(self, images: Tensor) -> Landmarks:
         """Return the landmarks of crops (B, 3, S, S), with gradients."""
-        return need(predict_with_grad(self.image_pipeline, images), "landmarks")
+        outputs = predict_with_grad(self.image_pipeline, images)
+        return need(self._correct(outputs, images), "landmarks")
+
+    def _correct(self, outputs: Outputs, images: Tensor) -> Outputs:
+        """Return the outputs for some crops after any second look at them."""
+        if self.tta_flip_pairs is None:
+            return outputs
+
+        def look(crops: Tensor) -> Tensor:
+            xy: Tensor = need(predict_with_grad(self.image_pipeline, crops), "landmarks").xy
+            return xy
+
+        pose, usual = need(outputs, "landmarks"), self.image_pipeline.bottleneck.centres
+        xy = look_again(look, images, pose.xy, usual, self.tta_flip_pairs)
+        return replace(outputs, landmarks=replace(pose, xy=xy))
 
     @torch.no_grad()
     def find_subject(
@@ -146,7 +170,7 @@ class Heads(RenderingPipeline):
     def _look(self, pictures: Sequence[Tensor], boxes: Sequence[crops.Box]) -> list[Landmarks]:
         """Return the poses in one box of each picture (3, H, W), from one pass of the network."""
         seen = [crops.cut(each[None], box, self.working_size) for each, box in zip(pictures, boxes)]
-        poses = _split(find_poses(self.image_pipeline, torch.cat(seen)))
+        poses = _split(find_poses(self, torch.cat(seen)))
         windows = map(crops.to_window, boxes, pictures)
         return list(map(crops.to_picture, poses, windows))
 

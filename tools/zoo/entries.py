@@ -66,6 +66,7 @@ class BundledEntry:
     split: str
     failures: tuple[str, ...]
     train: Callable[[str], Path] = train_config
+    scored_on: tuple[str, str] | None = None  # the test data and their split, if they are others
 
 
 NOT_FOR = (
@@ -84,7 +85,8 @@ KEYPOINTGAN_DESIGN = (
     "and `edit` move the picture's own pixels with the points.\n"
     "- Added losses make the points follow a known warp, have one peak each, and lie on average "
     "where the poses do.\n"
-    "- A finder, which has learned from boxes, places the crop."
+    "- A finder, which has learned from boxes, places the crop. A second view of the head, upright "
+    "and mirrored, corrects the points."
 )
 FINDER_FAILURES = (
     "Heads that are tilted by more than about 40 degrees, seen from behind, or narrower than a "
@@ -99,14 +101,15 @@ ENTRIES = {
         f"keypointgan-faces` takes it as the judge of an animation.\n\n{KEYPOINTGAN_DESIGN}\n"
         f"- The points are kept to the principal components of the poses.\n\n{NOT_FOR}",
         split="Its points are learned from 2,000 faces of FairFace, which its authors had aligned "
-        "by a detector, and from 6,000 poses. The height of the brows and the mean tilt of the "
-        "poses were chosen on LFPW's labelled training faces. The table under Results scores the "
-        "common test faces of 300-W, in crops that their true points have placed.",
+        "by a detector, and from 6,000 poses. Its settings, and five numbers that fit the poses to "
+        "iBUG's way of labelling, were chosen on LFPW's labelled training faces. The table under "
+        "Results scores 64 common test faces of 300-W, in crops that their true points have placed.",
         failures=(
             FINDER_FAILURES,
             "Profiles and hidden parts, which get points all the same.",
-            "Eyelids and grimaces: its points follow them only in part.",
+            "Eyelids and grimaces: its points hardly follow them.",
         ),
+        scored_on=("300w", "test"),
         train=train_parts,
     ),
     "keypointgan-cats": BundledEntry(
@@ -119,13 +122,14 @@ ENTRIES = {
         "their pictures. Half of the boxes are by Oxford's annotators, and the others are "
         "model-labelled. AwA has one point at the base of an ear, so the offsets of CAT's two "
         "corners, the place of the mouth and the size of the poses were chosen on 154 labelled "
-        "cats of CAT. The table under Results scores the others, in crops that their true points "
+        "cats of CAT. The table under Results scores 64 others, in crops that their true points "
         "have placed.",
         failures=(
             FINDER_FAILURES,
             "Profiles, and ears that are folded or hidden, which get points all the same.",
             "A dog's head, which it now and then takes for a cat's.",
         ),
+        scored_on=("cat-head", "test"),
         train=train_parts,
     ),
     "factorized-faces": BundledEntry(
@@ -143,7 +147,8 @@ ENTRIES = {
         "- The mask's area costs a little.\n"
         f"- A finder, which has learned from boxes, places the crop.\n\n{NOT_FOR}",
         split="Its landmarks and layers are learned from FairFace alone. Its settings were chosen "
-        "on other faces of MAFL than are scored. The table under Results has the paper's "
+        "on other faces of MAFL than are scored, but its crop is the second that was scored. The "
+        "table under Results has the paper's "
         "regression, fitted on 2,880 of MAFL's training faces and scored on 225 of its test faces.",
         failures=(
             FINDER_FAILURES,
@@ -151,6 +156,7 @@ ENTRIES = {
             "`swap` and `edit` show what it has learned, and make no usable photograph.",
             "Hair and neck, which count as background.",
         ),
+        scored_on=("celeba", "mafl_test"),
         train=train_parts,
     ),
     "fomm-faces-flow": BundledEntry(
@@ -169,8 +175,8 @@ ENTRIES = {
         "- A finder, which has learned from boxes, places the crop.\n\n"
         "**Ask for the consent** of whoever is shown, and do not present a result as a recording. "
         "It has seen few speakers, nearly all with light skin.",
-        split="It learned from the 16 training speakers. The table under Results rebuilds frames "
-        "of nine clips of other people from their first frames.",
+        split="It learned from the 16 training speakers. The table under Results scores forecasts "
+        "from one frame, in seven clips of other speakers and two of LivePortrait's examples.",
         failures=(
             FINDER_FAILURES,
             "Eyelids, teeth and turns of the head. `flow-portraits` follows a speaker better.",

@@ -39,7 +39,9 @@ def assemble_run(
     state = {"iteration": trained["iteration"], "config": text, "model": weights}
     trained.pop(checkpoint.START_KEY, None)  # that of one part is not the start of the whole
     if FRAMING_KEY in trained:
-        state[FRAMING_KEY] = trained[FRAMING_KEY]
+        # A detector places the crops, whatever box the part was given in its training.
+        placed = ("crop", "frame_size") if cfg["model"].get("instance_detector") else ()
+        state[FRAMING_KEY] = {k: v for k, v in trained[FRAMING_KEY].items() if k not in placed}
     if not is_recipe(cfg):
         state = _adapt_training_state(trained | state, model)
     folder.mkdir(parents=True, exist_ok=True)
