@@ -34,7 +34,8 @@ def look_again(
         middle, usual_middle = xy.detach().mean(dim=1, keepdim=True), usual.mean(dim=0)
         own, shape = xy.detach() - middle, usual - usual_middle
         turned = torch.stack((-shape[:, 1], shape[:, 0]), dim=1)
-        cos, sin = ((own * each).sum(dim=(1, 2)) / shape.square().sum() for each in (shape, turned))
+        power = shape.square().sum().clamp(min=1e-9)  # an untrained model has no usual pose
+        cos, sin = ((own * each).sum(dim=(1, 2)) / power for each in (shape, turned))
         linear = torch.stack((cos, sin, -sin, cos), dim=1).view(-1, 2, 2)
         shift, mirror = middle - usual_middle[None] @ linear, xy.new_tensor((-1, 1))
         cells = plane(images.shape[2], images.shape[3], like=xy)
