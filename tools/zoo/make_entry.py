@@ -24,7 +24,6 @@ from recordings import RECORDINGS
 from registry import load_config
 from registry.build import build
 from registry.errors import ConfigError
-from registry.io.atomic import write_json
 from registry.training.work_dir import load_pipeline
 from zoo.catalog.index import find_entry
 from zoo.models.publishing.package_run import package_run
@@ -76,15 +75,6 @@ def render_notes(name: str, licence_text: str) -> str:
     return "\n\n".join(paragraphs)
 
 
-def name_test_data(run: Path, name: str, split: str) -> None:
-    """State in a run's scores that they are not of the data set from which it has learned."""
-    rows, cfg = json.loads((run / "metrics.json").read_bytes()), load_config(run / "config.json")
-    for row in rows:
-        metric = cfg["evaluate"]["metrics"][row["protocol"]]
-        row["of"] = {"metric": metric, "data": {"type": name, "split": split}}
-    write_json(run / "metrics.json", rows)
-
-
 def publish(name: str, run: Path, notes: str) -> Path:
     """Write a run as the entry's package, in float16 and scored as such."""
     cfg, entry = load_config(run / "config.json"), find_entry(name)
@@ -101,6 +91,7 @@ def publish(name: str, run: Path, notes: str) -> Path:
         image=preview,
         license=entry.license,
         notes=notes,
+        scored_on=ENTRIES[name].scored_on,
         overwrite=True,
     )
 
@@ -134,8 +125,6 @@ def main() -> None:
         run = entry.train(args.name)
         if unbeaten := unbeaten_baselines(json.loads((run / "metrics.json").read_bytes())[0]):
             raise SystemExit(f"{args.name} was not published: {'; '.join(unbeaten)}.")
-        if entry.scored_on:
-            name_test_data(run, *entry.scored_on)
         if (run / NOTES_FILE).is_file():
             notes = notes.replace(
                 "### Where", f"{(run / NOTES_FILE).read_text('utf-8')}\n\n### Where"

@@ -34,6 +34,7 @@ def package_run(
     image: str | Path | None = None,
     hardware: str | None = None,
     repo_id: str | None = None,
+    scored_on: tuple[str, str] | None = None,
     **save_options: Any,
 ) -> Path:
     """Write a checkpoint of a finished run as a package, with its scores and history.
@@ -50,6 +51,7 @@ def package_run(
         image: PNG for the card; default: an image from the run if its test data are generated,
             since photographs may not be free to publish.
         hardware: what it was trained on; default: what the run's record names.
+        scored_on: the name and the split of the test data; default: those of the entry's data.
         embed_backbone, repo_id, **save_options: as for ``zoo.save``.
 
     Raises:
@@ -103,6 +105,7 @@ def package_run(
         scores=scores,
         image=image,
         hardware=hardware,
+        scored_on=scored_on,
     )
     return save_module.save(
         model,

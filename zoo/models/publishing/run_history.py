@@ -83,13 +83,14 @@ def read_history(
     scores: Scores | None = None,
     image: str | Path | None = None,
     hardware: str | None = None,
+    scored_on: tuple[str, str] | None = None,
 ) -> History:
     """Return the history of a checkpoint of a run.
 
     Args:
         model, cfg, checkpoint_file, saved: its pipeline, resolved config, file and content.
         scores: by default those of the run, if they were measured with this checkpoint.
-        name, repo_id, image, hardware: as for ``package_run``.
+        name, repo_id, image, hardware, scored_on: as for ``package_run``.
 
     Raises:
         ConfigError: the scores cannot be read.
@@ -110,6 +111,7 @@ def read_history(
     overrides = _find_overrides(cfg, config, words) if config is not None else None
     dataset = entry.dataset if entry is not None else ""
     test_data = _describe_dataset(cfg, "test", overrides, dataset)
+    test_data |= zip(("id", "split"), scored_on or ())
     train_data = _describe_dataset(
         cfg, "train" if cfg.get("data", {}).get("train") else "prior", overrides, dataset
     )
