@@ -65,6 +65,12 @@ if TYPE_CHECKING:
     from zoo.models.publishing.save import save as save
     from zoo.models.pull import pull as pull
     from zoo.models.verify import verify as verify
+    from zoo.rendering.animate import animate as animate
+    from zoo.rendering.edit import edit as edit
+    from zoo.rendering.edit import layers as layers
+    from zoo.rendering.forecast import forecast as forecast
+    from zoo.rendering.render import Render as Render
+    from zoo.rendering.swap import swap as swap
     from zoo.results.masks import Masks as Masks
     from zoo.results.tracks import Tracks as Tracks
     from zoo.training.compare import compare as compare
@@ -82,17 +88,22 @@ _LAZY_IMPORTS = {
     "Masks": "zoo.results.masks",
     "Model": "zoo.models.model",
     "PreparedSet": "zoo.training.prepare",
+    "Render": "zoo.rendering.render",
     "Tracks": "zoo.results.tracks",
     "ZooError": "zoo.errors",
+    "animate": "zoo.rendering.animate",
     "build": "zoo.models.load",
     "compare": "zoo.training.compare",
     "distill": "zoo.distillation.distill",
     "doctor": "zoo.models.doctor",
+    "edit": "zoo.rendering.edit",
     "evaluate": "zoo.evaluation.scores",
     "export": "zoo.models.export",
     "fit": "zoo.fewshot.fit",
+    "forecast": "zoo.rendering.forecast",
     "info": "zoo.models.info",
     "initial_weights": "zoo.training.initial_weights",
+    "layers": "zoo.rendering.edit",
     "load": "zoo.models.load",
     "predict": "zoo.inference.predict",
     "predict_recordings": "zoo.inference.predict",
@@ -100,6 +111,7 @@ _LAZY_IMPORTS = {
     "pull": "zoo.models.pull",
     "push": "zoo.models.publishing.publish",
     "save": "zoo.models.publishing.save",
+    "swap": "zoo.rendering.swap",
     "train": "zoo.training.train",
     "use_precision": "registry.runtime.precision",
     "verify": "zoo.models.verify",

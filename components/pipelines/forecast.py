@@ -159,7 +159,6 @@ class Forecast(RenderingMixin, BasePipeline):
             states.append(to_states(landmarks.xy, matrix, self.predictor.state, landmarks.score))
         return torch.stack(states, dim=1)
 
-    @torch.no_grad()
     def iter_forecast(
         self, frames: Tensor, steps: int, last: Tensor, condition: Choice = None
     ) -> Iterator[Tensor]:
@@ -170,6 +169,14 @@ class Forecast(RenderingMixin, BasePipeline):
         Shapes:
             (B, T, 3, S, S), steps, (B, 3, H, W) -> steps of (B, 3, H, W)
         """
+        for outputs in self.iter_predictions(frames, steps, last, condition):
+            yield need(outputs, "render")
+
+    @torch.no_grad()
+    def iter_predictions(
+        self, frames: Tensor, steps: int, last: Tensor, condition: Choice = None
+    ) -> Iterator[Outputs]:
+        """Yield each ``render`` of `iter_forecast` with its ``landmarks`` and any ``layers``."""
         check_forecast_length(steps)
         predictor = conditioned(self.predictor, condition, len(frames))
         states = predictor(self.read(frames), steps)[:, -steps:]
@@ -187,7 +194,7 @@ class Forecast(RenderingMixin, BasePipeline):
             fields[STATE_MATRICES[kind][0]] = matrix
         return Landmarks(xy=xy, **fields)
 
-    def _iter_renders(self, frames: Tensor, states: Tensor) -> Iterator[Tensor]:
+    def _iter_renders(self, frames: Tensor, states: Tensor) -> Iterator[Outputs]:
         """Yield the last of the frames (B, T, 3, H, W) in each of the states (B, steps, K, S).
 
         Source: factorized sec D
@@ -196,9 +203,10 @@ class Forecast(RenderingMixin, BasePipeline):
         path = [replace(self._to_pose(state), **kept) for state in states.unbind(dim=1)]
         render = self.renderer(frames[:, -1])
         background = None
-        for outputs in map(render, path):
+        for pose in path:
+            outputs = replace(render(pose), landmarks=pose)
             if not self.context_background:
-                yield need(outputs, "render").clamp(0, 1)
+                yield replace(outputs, render=need(outputs, "render").clamp(0, 1))
                 continue
             layers = need(outputs, "layers")
             if background is None:
@@ -207,7 +215,8 @@ class Forecast(RenderingMixin, BasePipeline):
                 background = context_background(
                     frames, torch.stack(masks, dim=1), layers.background
                 )
-            yield torch.lerp(background, layers.foreground, layers.mask).clamp(0, 1)
+            image = torch.lerp(background, layers.foreground, layers.mask).clamp(0, 1)
+            yield replace(outputs, render=image, layers=replace(layers, background=background))
 
     def _find_unpredicted_shapes(self, images: Tensor) -> dict[str, Any]:
         """Return the covariances and affine maps of images, unless the states hold them."""
@@ -289,7 +298,8 @@ class Forecast(RenderingMixin, BasePipeline):
         context, steps = split_clip(batch, self.context)
         states = self.read(need(batch, "frames"))
         predicted = predictor(states[:, : self.context], steps)[:, -steps:]
-        frames = torch.stack(list(self._iter_renders(context, predicted)), dim=1)
+        drawn = self._iter_renders(context, predicted)
+        frames = torch.stack([need(outputs, "render") for outputs in drawn], dim=1)
         return Outputs(states=predicted, true_states=states[:, self.context :], frames=frames)
 
     def prepare(self, dataset: Any, cache: RunCache) -> Any:

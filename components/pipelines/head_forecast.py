@@ -1,6 +1,8 @@
 """A forecaster of head crops, with a detector that lets it continue whole pictures."""
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Any
 
 import torch
 from torch import Tensor
@@ -40,8 +42,15 @@ class HeadForecast(Heads):
         """
         return self.image_pipeline.forecast(frames, steps, condition)
 
-    @torch.no_grad()
     def iter_forecast(
+        self, frames: Tensor, steps: int, last: Tensor, condition: Choice = None, **options: Any
+    ) -> Iterator[Tensor]:
+        """Yield the pictures (1, 3, H, W) of `iter_predictions`, whose arguments it takes."""
+        for outputs in self.iter_predictions(frames, steps, last, condition, **options):
+            yield need(outputs, "render")
+
+    @torch.no_grad()
+    def iter_predictions(
         self,
         frames: Tensor,
         steps: int,
@@ -49,14 +58,15 @@ class HeadForecast(Heads):
         condition: Choice = None,
         where: str = "the last frame",
         box: Sequence[int] | None = None,
-    ) -> Iterator[Tensor]:
+    ) -> Iterator[Outputs]:
         """Yield the pictures that follow one clip, whose last frame is also given at any size.
 
         The head's crop in that frame serves for all. ``where`` and ``box`` are as in
         ``find_subject``.
 
         Shapes:
-            (1, T, 3, h, w), steps, (1, 3, H, W) -> steps of (1, 3, H, W)
+            (1, T, 3, h, w), steps, (1, 3, H, W) -> steps of Outputs with render (1, 3, H, W),
+            landmarks and the crop's ``window`` in ``extra``
 
         Raises:
             ValueError: there are several clips, or the last frame shows no head.
@@ -67,5 +77,7 @@ class HeadForecast(Heads):
         crop = Crop(self.image_pipeline, at_least_float32(last), found, size)
         clip = [*(resize(frame[None], last.shape[-2:]) for frame in frames[0, :-1]), last]
         seen = torch.stack([crops.cut(frame, found, size) for frame in clip], dim=1)
-        for render in self.image_pipeline.iter_forecast(seen, steps, crop.image, condition):
-            yield need(crop.paste(Outputs(render=render)), "render")
+        window = crops.to_window(found, last)
+        for outputs in self.image_pipeline.iter_predictions(seen, steps, crop.image, condition):
+            pose = crops.to_picture(outputs.landmarks, window)
+            yield replace(crop.paste(outputs), landmarks=pose, extra={"window": window[None]})

@@ -4,6 +4,7 @@ import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
+from typing import Any
 
 import numpy as np
 import torch
@@ -29,7 +30,8 @@ from components.rendering.bodies.entering import trace_entrance
 from components.rendering.bodies.geometry import is_shown, place_pose
 from components.rendering.bodies.limits import measure_stray_legs
 from components.rendering.context_background import context_background, measure_zoom
-from registry.contract import Batch, Landmarks, Outputs, need
+from components.rendering.heads.crops import concatenate
+from registry.contract import Batch, Landmarks, Outputs, map_tensors, need
 from registry.findings import Finding, warn
 from registry.limits import MAX_FORECAST_SECONDS, check_forecast_length, refuse_above
 from registry.protocols import (
@@ -204,8 +206,15 @@ class PoseForecast(Articulated):
         future = self.iter_forecast(frames, steps, frames[:, -1], fps=fps, is_strict=False)
         return torch.stack(list(future), dim=1)
 
-    @torch.no_grad()
     def iter_forecast(
+        self, frames: Tensor, steps: int, last: Tensor, **options: Any
+    ) -> Iterator[Tensor]:
+        """Yield the frames (B, 3, H, W) of `iter_predictions`, whose arguments it takes."""
+        for outputs in self.iter_predictions(frames, steps, last, **options):
+            yield need(outputs, "render")
+
+    @torch.no_grad()
+    def iter_predictions(
         self,
         frames: Tensor,
         steps: int,
@@ -215,14 +224,15 @@ class PoseForecast(Articulated):
         stride: int = 1,
         times: Array | None = None,
         is_strict: bool = True,
-    ) -> Iterator[Tensor]:
-        """Yield the frames of ``forecast`` one by one; ``frames`` are every stride-th of the clip.
+    ) -> Iterator[Outputs]:
+        """Yield the steps of ``forecast`` one by one; ``frames`` are every stride-th of the clip.
 
         If they are unevenly spaced, ``times`` (T,) has the second at which each was taken.
         With ``is_strict``, a clip without a person in its last frames raises ValueError.
 
         Shapes:
-            (B, T, 3, H, W), steps, (B, 3, H, W) -> steps of (B, 3, H, W)
+            (B, T, 3, H, W), steps, (B, 3, H, W) -> steps of Outputs with render (B, 3, H, W). If
+            all clips show a person, they also have landmarks and layers.
         """
         check_forecast_length(steps)
         fps = self.frame_rate if fps is None else fps
@@ -243,7 +253,7 @@ class PoseForecast(Articulated):
         each = [
             self._iter_frames(clip, moments, steps, interval, stride, is_strict) for clip in clips
         ]
-        yield from map(torch.cat, zip(*each))
+        yield from map(concatenate, zip(*each))
 
     def _iter_frames(
         self,
@@ -253,7 +263,7 @@ class PoseForecast(Articulated):
         interval: float,
         stride: int,
         is_strict: bool,
-    ) -> Iterator[Tensor]:
+    ) -> Iterator[Outputs]:
         """Yield the forecast of frames that were taken at moments (T,), in states up to 0."""
         if poses := self._follow(clip):
             earlier = clip[: len(clip) - len(poses) + 1]
@@ -262,7 +272,7 @@ class PoseForecast(Articulated):
             if is_strict:
                 raise ValueError(NOBODY)
             warn(Finding("no_person", NOBODY), stacklevel=3)
-            yield from [clip[-1:]] * steps
+            yield from [Outputs(render=clip[-1:])] * steps
             return
         span = math.ceil(ZOOM_SPAN / (interval * stride))
         spacing = float(np.diff(moments[-1 - span :]).mean())
@@ -288,8 +298,8 @@ class PoseForecast(Articulated):
         for time, state in zip(times.tolist(), path):
             xy = state[None, :, :2] / _get_axis_scales(pose)
             moved = place_pose(replace(pose, xy=xy), pose, None)
-            image = need(render(moved), "render")
-            yield _continue_zoom(image, zoom, time).clamp(0, 1).to(clip)
+            outputs = _continue_zoom(render(moved), moved.xy, zoom, time)
+            yield replace(outputs, render=need(outputs, "render").clamp(0, 1).to(clip))
 
     def _predict_both_ways(self, states: Tensor, steps: int) -> Tensor:
         """Return the mean of the futures (steps, K, 3) of states and of their mirror image."""
@@ -329,14 +339,18 @@ def _draw_mask(pose: Landmarks, clip: Tensor) -> Tensor:
     return to_picture(pose.extra["mask"], pose.extra["window"], clip[-1:])
 
 
-def _continue_zoom(image: Tensor, zoom: float, time: float) -> Tensor:
-    """Return an image (1, 3, H, W) after a zoom has gone on for a time; both count states."""
+def _continue_zoom(drawn: Outputs, xy: Tensor, zoom: float, time: float) -> Outputs:
+    """Return a render, its layers and its joints (1, K, 2) after a zoom has gone on for a time."""
+    image, layers = need(drawn, "render"), drawn.layers
     if abs(zoom) < MIN_ZOOM:
-        return image
+        return Outputs(render=image, layers=layers, landmarks=Landmarks(xy=xy))
     scale = math.exp(zoom * ZOOM_DECAY * (1 - math.exp(-time / ZOOM_DECAY)))
-    height, width = image.shape[-2:]
-    grid = plane(height, width, like=image)[None] / scale
-    return warp(image, grid, "reflection", mode="bicubic")
+    grid = plane(*image.shape[-2:], like=image)[None] / scale
+    return Outputs(
+        render=warp(image, grid, "reflection", mode="bicubic"),
+        layers=layers and map_tensors(layers, lambda layer: warp(layer, grid, "reflection")),
+        landmarks=Landmarks(xy=scale * xy),
+    )
 
 
 def _get_axis_scales(pose: Landmarks) -> Tensor:

@@ -16,7 +16,6 @@ from registry.errors import ConfigError
 from tests.support.spots import POINTS, SIZE, draw_spots, find_spots, to_pixels
 from zoo.models.publishing.package_run import package_run
 from zoo.rendering.animate import animate
-from zoo.rendering.edit_pose import Editor, write_edit
 from zoo.rendering.forecast import forecast
 from zoo.rendering.swap import swap
 
@@ -132,8 +131,7 @@ def test_each_method_trains_is_packaged_and_draws(method, tmp_path):
         forecast(package, clip, tmp_path / "out.gif", frames=2, border=False)
     else:
         animate(package, clip / "0.png", clip, tmp_path / "out.gif", best_frame=True)
-        editor = Editor(package, [clip / "0.png"])
-        write_edit(editor, clip / "0.png", {0: (3, 3)}, tmp_path / "out_edit.png", "render")
+        zoo.edit(package, clip / "0.png", {0: (3, 3)}, tmp_path / "out_edit.png")
         swap(package, [clip / "0.png", clip / "9.png"], tmp_path / "out_swap.png")
     for path in tmp_path.glob("out*"):
         with Image.open(path) as picture:

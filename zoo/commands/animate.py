@@ -61,13 +61,13 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     add_shared(parser, "--layer", "--device", "--precision")
 
 
-def run(device: str | None = None, **options: Any) -> CommandResult:
+def run(ref: str, device: str | None = None, **options: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
     from components.data.media.files import VIDEO_SUFFIXES, is_image
     from registry.runtime.device import use_device
     from registry.wording import format_count
-    from zoo.rendering.animate import animate
+    from zoo.rendering.animate import AnimationResult, animate
 
     source, driving = Path(options["source"]), Path(options["driving"])
     if source.suffix.lower() in set(VIDEO_SUFFIXES) - {".gif"} and is_image(driving):
@@ -76,10 +76,11 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
         )
     try:
         with use_device(device):
-            result = animate(**options)
+            result = animate(ref, **options)
     except KeyboardInterrupt:
         out = options["out"]
         raise KeyboardInterrupt(f"interrupted; {out} was not written") from None
+    assert isinstance(result, AnimationResult)
     lines = [f"{result.out}: {format_count(result.frames, 'frame')}"]
     if result.best_frame is not None:
         lines.append(f"{driving}: frame {result.best_frame} is closest to {source}")

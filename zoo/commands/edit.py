@@ -7,16 +7,15 @@ by pixels of one image and write the result:
 
 The start of several names moves them together: --move lower_lip:0,12.
 
---layer all shows the image, its landmarks, part maps, mask, foreground,
-background and render side by side. factorized-people, the models that find a
-head, and the configs named *_warp, *_subject or *_clip render at the image's
-size; only they take --box, which chooses among several heads.
+--layer all shows the image, its landmarks, heatmaps, part maps, mask,
+foreground, background and render side by side. factorized-people, the models
+that find a head, and the configs named *_warp, *_subject or *_clip render at
+the image's size; only they take --box, which chooses among several heads.
 """
 
 import argparse
 import re
 from collections.abc import Sequence
-from pathlib import Path
 from typing import Any
 
 from zoo.cli.output import (
@@ -75,12 +74,12 @@ def run(
     if layer != "render" and out is None:
         raise UsageError("--layer needs --out. The page has its own choice of layers.")
     notice("importing torch ...", passing=True)
-    from registry.io.folders import PICTURE, claim_file
     from registry.limits import MAX_EDITED_FRAMES
     from registry.runtime.device import use_device
     from zoo.cli.web_server import create_server, run_server
+    from zoo.rendering.edit import edit
     from zoo.rendering.edit_page import PAGE, EditPage
-    from zoo.rendering.edit_pose import Editor, write_edit
+    from zoo.rendering.edit_pose import Editor
 
     if out is None:
         with use_device(device):
@@ -93,11 +92,11 @@ def run(
     moves: dict[Any, Sequence[float]] = {
         int(m[1]) if m[1].isdecimal() else m[1]: (float(m[2]), float(m[3])) for m in matches if m
     }
-    with claim_file(Path(out), PICTURE, inputs=inputs), use_device(device):
-        editor = Editor(ref, inputs, **framing)
-        landmarks = write_edit(editor, inputs[0], moves, out, layer)
+    with use_device(device):
+        about = edit(ref, inputs[0], moves, out, layer=layer, **framing).about
+    landmarks = about["landmarks"].tolist()
     lines = [f"{k}: {x:.1f}, {y:.1f}" for k, (x, y) in enumerate(landmarks)]
-    if editor.model.keypoints["semantics"] == "annotated":
-        lines = [f"{line}  {name}" for line, name in zip(lines, editor.model.keypoints["names"])]
+    if about["names"]:
+        lines = [f"{line}  {name}" for line, name in zip(lines, about["names"])]
     heading = f"landmarks{' after the moves' if moves else ''}, in pixels (number: x, y)"
     return CommandResult({"out": out, "landmarks": landmarks}, [out, heading, *lines])

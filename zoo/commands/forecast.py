@@ -17,7 +17,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
     add_shared(parser, "ref")
     parser.add_argument("clip", metavar="CLIP", help="video, GIF, folder of images or one image")
-    parser.add_argument("--out", required=True, metavar="FILE", help=".mp4 or .gif")
+    parser.add_argument(
+        "--out", required=True, metavar="FILE", help=".mp4 or .gif; with --layer all, .png"
+    )
     parser.add_argument("--frames", type=int, default=10, metavar="N", help="to predict (10)")
     parser.add_argument(
         "--fps", type=float, help="frames per second of the clip; default: by its timestamps, or 25"
@@ -29,18 +31,20 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     add_shared(parser, "--box")
     parser.add_argument("--no-border", dest="border", action="store_false", help="draw no borders")
+    text = "all: one picture, with the landmarks, mask and foreground in rows"
+    add_shared(parser, "--layer", choices=("render", "all"), help=text)
     add_shared(parser, "--device")
 
 
-def run(device: str | None = None, **options: Any) -> CommandResult:
+def run(ref: str, device: str | None = None, **options: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
     from registry.runtime.device import use_device
     from registry.wording import format_count
-    from zoo.rendering.forecast import forecast
+    from zoo.rendering.forecast import ForecastResult, forecast
 
     with use_device(device):
-        num_context = forecast(**options)
-    out, frames = options["out"], options["frames"]
-    line = f"{out}: {format_count(num_context, 'frame')} seen, {frames} predicted"
-    return CommandResult({"out": out, "seen": num_context, "predicted": frames}, [line])
+        result = forecast(ref, **options)
+    assert isinstance(result, ForecastResult)
+    line = f"{result.out}: {format_count(result.seen, 'frame')} seen, {result.predicted} predicted"
+    return CommandResult(result, [line])

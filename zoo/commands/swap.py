@@ -22,7 +22,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     add_shared(parser, "--box", "--crop", "--subject", "--device")
 
 
-def run(out: str, device: str | None = None, **options: Any) -> CommandResult:
+def run(ref: str, out: str, device: str | None = None, **options: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
     from registry.runtime.device import use_device
@@ -30,7 +30,7 @@ def run(out: str, device: str | None = None, **options: Any) -> CommandResult:
     from zoo.rendering.swap import swap
 
     with use_device(device):
-        count = swap(out=out, **options)
+        count = swap(ref, out=out, **options).about["pictures"]
     return CommandResult(
         {"out": out, "pictures": count},
         [f"{out}: {format_count(count, 'image')} in {format_count(count, 'pose')}"],

@@ -2,6 +2,8 @@
 
 ``keypoint-zoo where keypointgan 2`` finds equation 2. It reads the ``Source:``
 lines of all docstrings, such as ``Source: keypointgan eq 2; imm sec 3``.
+For a figure or a table of factorized, keypointgan or lee, it also gives the
+command that draws it: ``keypoint-zoo where keypointgan fig 9``.
 """
 
 import argparse
@@ -12,6 +14,7 @@ from typing import Any, NamedTuple
 
 from registry.docstrings import iter_citations
 from zoo.cli.output import CommandResult
+from zoo.reports.paper_figures import FIGURES
 
 ROOT = Path(__file__).resolve().parents[2]
 KINDS = ("eq", "sec", "fig", "table")
@@ -19,12 +22,12 @@ CITATION_PATTERN = re.compile(rf"([a-z]\w*) ({'|'.join(KINDS)}) (\w+(?:\.\w+)*)"
 
 
 class CodeCitation(NamedTuple):
-    """A part of a paper, and the code that follows it."""
+    """A part of a paper, and the code that follows it or the command that draws it."""
 
     paper: str
     kind: str
     number: str
-    code: str  # file:line name
+    code: str  # file:line name; or a command, and what it draws
 
     def order(self) -> tuple[Any, ...]:
         """Return a sort key: equations first, and 2 before 10 before F.1."""
@@ -47,7 +50,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(paper: str, place: Sequence[str]) -> CommandResult:
     """Run the command."""
-    citations = find_citations(ROOT)
+    citations = [*find_citations(ROOT), *_list_figures(paper)]
     in_paper = sorted((p for p in citations if p.paper == paper), key=CodeCitation.order)
     if not in_paper:
         papers = sorted({place.paper for place in citations})
@@ -63,6 +66,15 @@ def run(paper: str, place: Sequence[str]) -> CommandResult:
         raise ValueError(f"no docstring names {paper} {' '.join(place)}. Known: {available}.")
     lines = [f"{place.kind} {place.number:<4} {place.code}" for place in selected]
     return CommandResult([place._asdict() for place in selected], lines)
+
+
+def _list_figures(paper: str) -> list[CodeCitation]:
+    rows = []
+    for place, figure in FIGURES.get(paper, {}).items():
+        kind, number = place.split()
+        line = f"keypoint-zoo {figure.command}  # {figure.shows}"
+        rows.append(CodeCitation(paper, kind, number, line))
+    return rows
 
 
 def find_citations(root: Path) -> list[CodeCitation]:

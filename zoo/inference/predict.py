@@ -1,6 +1,5 @@
 """Find landmarks in videos, images and prepared sets: as arrays, or as files."""
 
-import copy
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import nullcontext, suppress
@@ -9,7 +8,6 @@ from pathlib import Path
 from typing import Any, cast
 
 import numpy as np
-import torch
 
 from components.data.formats.result_formats import FORMATS, FORMATS_WITH_TIMES, check_formats
 from components.data.media.files import check_exists, recording_name
@@ -19,9 +17,8 @@ from components.data.tracking.subjects.selection import SubjectLike
 from registry.advice import public_function
 from registry.findings import Finding
 from registry.io.folders import LeftOut
-from registry.runtime.device import fast_bfloat16, select_device
+from registry.runtime.device import fast_bfloat16
 from registry.runtime.distributed import init_independent_ranks
-from registry.runtime.modules import unwrap_model
 from registry.runtime.precision import EXACT, NetworkPrecision
 from registry.runtime.progress import write_line
 from registry.type_aliases import PathLike
@@ -29,7 +26,7 @@ from zoo.inference.corrections import keep_corrected_frames, keep_corrections, r
 from zoo.inference.inputs import Source, check_source, list_inputs, locate, open_input
 from zoo.inference.masks import check_has_masks, with_masks
 from zoo.inference.predictor import Predictor
-from zoo.models.load import best_device, load
+from zoo.models.load import as_model, best_device
 from zoo.models.model import Model
 from zoo.results.corrected_frames import read_corrections
 from zoo.results.mask_files import MaskFiles
@@ -322,14 +319,7 @@ def predict_to_files(
 
 def make_predictor(model: Model | PathLike, device: str | None, **options: Any) -> Predictor:
     """Load a model, or copy it to the device; arguments and errors are those of :func:`predict`."""
-    model = unwrap_model(model)
-    if not isinstance(model, Model):
-        return Predictor(load(model, device=str(select_device(device))), str(model), **options)
-    if device is not None:
-        target = torch.empty(0, device=select_device(device)).device  # with its index
-        if target != next(model.parameters()).device:
-            model = copy.deepcopy(model).to(target)
-    return Predictor(model, **options)
+    return Predictor(*as_model(model, device), **options)
 
 
 def _find_tracks(predictor: Predictor, recording: Recording, masks: bool) -> Tracks:

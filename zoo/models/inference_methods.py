@@ -4,17 +4,21 @@ import inspect
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial, wraps
+from itertools import chain, repeat
 from typing import Any
 
 import torch
 from torch import nn
 
 from registry.runtime.modules import eval_mode
+from registry.signatures import read_signature
+from zoo.models.given_images import PICTURE_AXES, to_floats
 
 INFERENCE_METHODS = (
     "find_subject",
     *("infer", "reconstruct", "compose", "edit", "animate", "transfer"),
-    *("animator", "driver", "renderer", "read", "render", "forecast", "iter_forecast"),
+    *("animator", "driver", "renderer", "read", "render", "forecast"),
+    *("iter_forecast", "iter_predictions"),
 )
 HALF_DTYPES = (torch.float16, torch.bfloat16)
 
@@ -83,8 +87,17 @@ def wrap_inference_methods(pipeline_class: type) -> dict[str, Any]:
 
 
 def _wrap(pipeline_class: type, name: str) -> Callable[..., Any]:
+    names = list(read_signature(getattr(pipeline_class, name)).parameters)[1:]
+    pictures = dict(zip(names, PICTURE_AXES.get(name, ())))
+
     @wraps(getattr(pipeline_class, name))
-    def method(self: nn.Module, *args: Any, **kwargs: Any) -> Any:
+    def method(self: Any, *args: Any, **kwargs: Any) -> Any:
+        def convert(key: str | None, value: Any) -> Any:
+            is_given = key in pictures and value is not None
+            return to_floats(self, value, pictures[str(key)]) if is_given else value
+
+        args = tuple(map(convert, chain(names, repeat(None)), args))
+        kwargs = {key: convert(key, value) for key, value in kwargs.items()}
         result = _run_method(self, getattr(pipeline_class, name), self, *args, **kwargs)
         # Some methods leave their work to a function or a generator that they return.
         if inspect.isfunction(result):

@@ -20,7 +20,7 @@ from registry.io.run_record import read_framing
 from registry.migrations.configs import migrate_architecture
 from registry.migrations.runs import read_package_framing
 from registry.runtime.device import select_device
-from registry.runtime.modules import to_channels_last
+from registry.runtime.modules import to_channels_last, unwrap_model
 from registry.thresholds import THRESHOLDS_KEY, spell_out_thresholds
 from registry.typecheck import to_plain
 from zoo.catalog.entry import Entry
@@ -172,6 +172,22 @@ def load_package(
     if not overrides:  # otherwise it is the caller's model, not the package's
         _check_inference(model, package, num_elements)
     return model
+
+
+def as_model(model: Model | str | os.PathLike[str], device: str | None) -> tuple[Model, str]:
+    """Return a model on a device, and its name for messages.
+
+    A reference is loaded, by default to :func:`best_device`. A loaded model stays where it is, and
+    is copied if another device is asked for.
+    """
+    model = unwrap_model(model)
+    if not isinstance(model, Model):
+        return load(model, device=str(select_device(device))), str(model)
+    if device is not None:
+        target = torch.empty(0, device=select_device(device)).device  # with its index
+        if target != next(model.parameters()).device:
+            model = copy.deepcopy(model).to(target)
+    return model, model.entry.name
 
 
 def best_device() -> str:

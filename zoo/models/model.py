@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pkgutil
 from annotationlib import Format, get_annotations
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from types import new_class
 from typing import TYPE_CHECKING, Any, ClassVar, SupportsIndex, cast
@@ -15,6 +15,9 @@ from PIL.Image import Image
 from torch import Tensor, nn
 
 from components.base_pipeline import predict_with_grad
+from components.data.media.image_stack import ImageStack
+from components.pipelines.student import Student
+from components.rendering.methods import finds_subject
 from registry.contract import Batch, Outputs, need
 from registry.data.loader import evenly_spaced
 from registry.data.out_of_distribution import (
@@ -27,7 +30,9 @@ from registry.findings import Finding, warn
 from registry.image_size import as_pair
 from registry.protocols import TopDownModel, with_defaults
 from registry.typecheck import is_shipped
+from zoo.catalog.abilities import METHODS, advise_models
 from zoo.catalog.entry import Entry
+from zoo.models.given_images import to_floats
 from zoo.models.inference_methods import (
     autocast_to_weights,
     keep_modes,
@@ -41,7 +46,7 @@ if TYPE_CHECKING:
     from zoo.hub.upload import PushResult
 
 MAX_CROP_ASPECT = 1.2  # of the longer side of a crop to its shorter one
-IMAGE_TYPES = (Tensor, PreprocessedImages, np.ndarray, Image, str, Path, list)
+IMAGE_TYPES = (Tensor, PreprocessedImages, np.ndarray, Image, str, Path, bytes, list)
 
 
 class Model(nn.Module):
@@ -86,9 +91,14 @@ class Model(nn.Module):
     _keeps_modes: bool = False
     _weights_file: Path | None = None  # that it was loaded from; None if it was only built
 
-    if TYPE_CHECKING:  # the other methods and the submodules depend on the pipeline
-
-        def __getattr__(self, name: str) -> Any: ...
+    def __getattr__(self, name: str) -> Any:
+        try:
+            return super().__getattr__(name)
+        except AttributeError as error:
+            if name not in METHODS:
+                raise
+            advice = advise_models(METHODS[name])
+            raise AttributeError(f"this model has no method {name}. {advice}") from error
 
     @staticmethod
     def from_pipeline(
@@ -116,15 +126,19 @@ class Model(nn.Module):
     def forward(self, batch: Tensor | Batch | None = None, *args: Any, **kwargs: Any) -> Any:
         """Return the points of images, with gradients; or the training outputs of a ``Batch``.
 
-        Like any module, it computes in the mode that it is in. In evaluation mode, the points are
-        those of :meth:`predict`. Images of another size are stretched to the model's.
+        Like any module, it computes in the mode that it is in. In evaluation mode, a model that
+        looks for its subject gives the points of the main one, as :func:`zoo.predict` finds them,
+        and NaN if there is none. An image of the model's own size counts as a crop of the subject,
+        and gets the points of :meth:`predict`. Otherwise, images are stretched to that size.
+
+        The images may also be uint8, or one or more pictures as :func:`zoo.predict` takes them.
 
         Shapes:
             (B, 3, H, W) RGB in [0, 1] -> (B, K, 2), (x, y) in [-1, 1]; or Batch -> Outputs
 
         Raises:
-            TypeError: the model finds no landmarks in images, or these are files or arrays.
-            ValueError: the images have another shape, or are integers.
+            TypeError: the model finds no landmarks in images.
+            ValueError: the images have another shape, or are floats from 0 to 255.
             RuntimeError: the images need a gradient, and the model's points have none.
         """
         with autocast_to_weights(self):
@@ -157,8 +171,8 @@ class Model(nn.Module):
 
         Args:
             images: one image or a list of images of any size (paths, PIL images, (H, W, 3) uint8
-                RGB), the result of ``preprocess``, or a float batch (B, 3, H, W) RGB in [0, 1],
-                which is stretched to the model's size. Without ``preprocess``, only such a batch.
+                RGB), the result of ``preprocess``, or a batch (B, 3, H, W) RGB, uint8 or in [0, 1],
+                which is stretched to the model's size. Without ``preprocess``, only floats.
             options: further arguments of the pipeline's own ``predict``, if it has any.
 
         Returns:
@@ -240,12 +254,36 @@ def _find_points(model: Model, images: Any) -> Tensor:
     if not model.keypoints["count"] or not hasattr(model.pipeline_class, "predict"):
         raise TypeError(f"'{name}' finds no landmarks in images. Call it with a Batch.")
     if isinstance(images, PreprocessedImages):
-        images = images.images
-    if not isinstance(images, Tensor):
-        raise TypeError(
-            f"a model is called with a tensor (B, 3, H, W), not with {type(images).__name__}. "
-            "Convert it with model.preprocess, or use zoo.predict(model, images)."
-        )
+        return _run_network(model, images.images)
+    is_single = isinstance(images, (str, Path))
+    stack = None if isinstance(images, Tensor) else ImageStack([images] if is_single else images)
+    if stack is not None:  # each may have its own size
+        background = model.preprocess and model.preprocess.background_colour
+        arrays = (stack.read(t, background) for t in range(len(stack)))
+        pictures = (torch.from_numpy(array).movedim(-1, 0)[None] for array in arrays)
+        return torch.cat([_find_points(model, picture) for picture in pictures])
+    images = to_floats(model, images, 4)
+    if _needs_search(model, images):
+        search = pkgutil.resolve_name(
+            "zoo.inference.main_subject:find_main_points"
+        )  # builds on this
+        points: Tensor = search(model, images, partial(_run_network, model))
+        return points
+    return _run_network(model, images)
+
+
+def _needs_search(model: Model, images: Tensor) -> bool:
+    """Return whether these are whole pictures, in which the model would look for its subject."""
+    if model.training or model.preprocess is None or torch.compiler.is_compiling():
+        return False
+    is_whole = images.ndim == 4 and images.shape[2:] != as_pair(model.preprocess.image_size)
+    looks = model.takes_crops or finds_subject(model) or isinstance(model, Student)
+    return is_whole and looks and images.is_floating_point()
+
+
+def _run_network(model: Model, images: Tensor) -> Tensor:
+    """Return the points (B, K, 2) of images, which are stretched to the model's size."""
+    name = model.entry.name
     if model.preprocess is not None:
         images = model.preprocess.to_batch(images, check_range=False)
     parameter = next(model.parameters(), images)  # the replicas of DataParallel list none

@@ -14,7 +14,7 @@ from torch import Tensor
 from torch.nn.functional import interpolate
 
 from components.data.media.grayscale import expand_gray
-from components.data.media.image_stack import RANGE_TOLERANCE
+from components.data.media.image_stack import RANGE_TOLERANCE, decode_bytes
 from components.data.media.resize import Crop, check_crop, fit_image, source_window, to_pixels
 from components.data.media.transparency import Colour, blend, read_on, to_rgba
 from components.data.tracking.subjects.selection import add_learned, names_class
@@ -24,7 +24,7 @@ from registry.framing import CROP_SIZE_KEY, GEOMETRY_KEYS, SUBJECT_KEY, Framing,
 from registry.image_size import ImageSize, as_pair, as_size, aspect_of
 from registry.runtime.progress import write_line
 
-ImageLike = str | os.PathLike[str] | Image.Image | NDArray[np.uint8]
+ImageLike = str | os.PathLike[str] | Image.Image | bytes | NDArray[np.uint8]
 Images = ImageLike | Iterable[ImageLike]
 
 ACCEPTED_INPUTS = "paths of images, PIL images, or NumPy arrays (H, W, 3) uint8 RGB, one or a list"
@@ -150,7 +150,8 @@ class Preprocess:
             OSError: a file cannot be read as an image.
         """
         is_single = (
-            isinstance(images, (str, os.PathLike, Image.Image)) or getattr(images, "ndim", 4) < 4
+            isinstance(images, (str, os.PathLike, Image.Image, bytes))
+            or getattr(images, "ndim", 4) < 4
         )
         if not is_single and not isinstance(images, (Iterable, np.ndarray)):
             raise ValueError(f"{type(images).__name__} is not an image. Give {ACCEPTED_INPUTS}.")
@@ -219,6 +220,8 @@ class Preprocess:
             batch = (images if isinstance(images, PreprocessedImages) else self(images)).images
             _check_batch(batch, size)
             return batch
+        if images.dtype == torch.uint8:
+            images = images / 255
         if images.ndim == 4 and images.shape[1] == 1:
             images = images.repeat(1, 3, 1, 1)
         if not torch.compiler.is_compiling():  # while compiling, its values are unknown
@@ -290,7 +293,7 @@ def _to_rgb_array(image: Any, background: Colour | None = None) -> NDArray[np.ui
     """Return one image as (H, W, 3) uint8 RGB."""
     if isinstance(image, (str, os.PathLike)):
         return read_on(os.fspath(image), background)
-    if isinstance(image, Image.Image):
+    if isinstance(image := decode_bytes(image), Image.Image):
         if background is not None and (rgba := to_rgba(image)) is not None:
             return blend(rgba, background)
         return np.asarray(ImageOps.exif_transpose(image).convert("RGB"))

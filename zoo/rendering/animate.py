@@ -1,20 +1,22 @@
 """Motion transfer: animate a source image with the motion of a driving video."""
 
+import itertools
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import batched, islice
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import cv2
 import numpy as np
 import torch
 from torch import Tensor
 
-from components.data.media.displayed import read_displayed
+from components.data.media.image_stack import is_path
 from components.data.media.recording import Recording
 from components.data.media.resize import Crop, fit_image
+from components.data.media.transparency import Colour
 from components.ops.confidence import MIN_SCORE
 from components.pipelines.heads import Heads
 from components.pipelines.portrait import Portrait
@@ -24,24 +26,34 @@ from components.rendering.heads.following import HeadFollower
 from components.rendering.methods import finds_subject
 from components.rendering.portrait.poses import LIMITED, LOST
 from components.rendering.relative_motion import pose_distance
+from registry.advice import public_function
 from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
 from registry.findings import Finding
-from registry.io.folders import CLIP, check_output
 from registry.limits import MAX_BATCH_SIZE, refuse_above
 from registry.protocols import Renders
-from registry.runtime.device import select_device
 from registry.runtime.precision import EXACT, choose_precision
 from registry.runtime.progress import track_progress, write_line
+from registry.type_aliases import PathLike
 from registry.wording import format_count
+from zoo.catalog.abilities import advise_models
 from zoo.inference.crops.cropping import Cropping
-from zoo.models.load import best_device, load
+from zoo.inference.inputs import Source
 from zoo.models.model import Model
 from zoo.models.suitability import warn_if_unusual
-from zoo.rendering.canvas import CUTOUT, Canvas, Drawing, check_layer, to_crop
-from zoo.rendering.clip_files import iter_same_size, open_clip, write_alike
+from zoo.rendering.canvas import CUTOUT, Canvas, Drawing, check_layer, load_for_drawing, to_crop
+from zoo.rendering.clip_files import (
+    check_paths,
+    find_sound,
+    find_uneven_times,
+    iter_same_size,
+    list_paths,
+    open_clip,
+    write_clip,
+)
 from zoo.rendering.display_aspect import Image, resize, scale_to_height
 from zoo.rendering.faces import DEFAULT_FACE_MODEL, FacePair, expects_face_crops
+from zoo.rendering.render import Render
 from zoo.rendering.subject_windows import SubjectWindows
 
 SEARCH_STEP = 4  # frames between two searches for the subject, before anything is drawn
@@ -77,11 +89,12 @@ class _Inputs:
     windows: SubjectWindows | None = None
 
 
+@public_function
 def animate(
-    ref: str | Path,
-    source: str | Path,
-    driving: str | Path,
-    out: str | Path,
+    model: Model | PathLike,
+    source: Source,
+    driving: Source,
+    out: PathLike | None = None,
     *,
     absolute: bool = False,
     best_frame: bool = False,
@@ -96,8 +109,9 @@ def animate(
     face_model: str | Path | None = None,
     finder: str | Mapping[str, Any] | None = None,
     subject: str | None = None,
-) -> AnimationResult:
-    """Write a video in which an image moves like the driving video; frames are streamed.
+    device: str | None = None,
+) -> Render | AnimationResult:
+    """Return a clip in which a picture moves like the driving video.
 
     A model with a ``working_size`` renders the whole image at its own size, and takes
     ``box`` and ``layer``. Any other renders what it sees of the image, at the model's size and in
@@ -105,10 +119,10 @@ def animate(
     video, the readable frames are used, with a warning.
 
     Args:
-        ref: as for ``zoo.load``.
-        source: the image.
-        driving: video, GIF or folder of images.
-        out: .mp4 or .gif. An input is never overwritten.
+        model, device: as for :func:`zoo.predict`.
+        source, driving: the picture and the video, as :func:`zoo.predict` takes them.
+        out: write the result to this .mp4 or .gif, frame by frame, in place of returning it. An
+            .mp4 keeps the video's sound. An input is never overwritten.
         absolute: copy the driving poses instead of moving relative to a reference frame.
         best_frame: move relative to the driving frame whose pose is closest to the source's.
         side_by_side: show source, driving frame and result next to each other.
@@ -128,12 +142,16 @@ def animate(
             It implies ``crop``, which by itself uses ``flow-portraits``.
         finder, subject: as for ``zoo.predict``; they concern the video, and imply ``crop``.
 
+    Returns:
+        The clip (T, H, W, 3); ``about["reference_frame"]`` is the driving frame to which its motion
+        is relative. With ``out``, only a summary.
+
     Raises:
         ZooError, ConfigError: the model does not exist, or does not animate images.
         OSError, ValueError: an input cannot be read, or the result cannot be written.
     """
-    source, driving, out = Path(source), Path(driving), Path(out)
-    check_paths(out, source, driving)
+    paths = list_paths(source, driving)
+    check_paths(out, paths)
     if layer == CUTOUT:
         raise ValueError(
             "a video has no transparency. Write --layer foreground and --layer mask, or one "
@@ -144,11 +162,9 @@ def animate(
     refuse_above(MAX_BATCH_SIZE, batch_size, "--batch-size", "frames in a batch")
     if reference_frame is not None and (absolute or best_frame):
         raise ValueError("--reference-frame excludes --absolute and --best-frame. Give only one.")
-    model, precision = _load_fast(ref)
+    model, ref, precision = _load_fast(model, device)
     if (renders := as_renders(model)) is None or model.preprocess is None:
-        raise ConfigError(
-            f"{ref} does not animate images. Give a motion transfer model with an image_size."
-        )
+        raise ConfigError(f"{ref} does not animate images. {advise_models('draw')}")
     is_relative = best_frame or not absolute
     is_portrait = isinstance(model, Portrait) and is_relative
     is_heads = isinstance(model, Heads)
@@ -156,8 +172,8 @@ def animate(
     if crop is False and (finder is not None or subject is not None):
         raise ValueError("--finder and --subject choose what to crop. Leave out --no-crop.")
     whole = Drawing(model, ref)
-    picture = read_displayed(source, background=whole.background)
-    video = open_clip(driving, whole.background)
+    still = _open_picture(source, whole.background)
+    picture, video = still.read(0), open_clip(driving, whole.background, "driving")
     crops_picture, crops_only_picture = box is None, False
     if crop is None and is_face_model:
         crop = any(np.ptp(size) for size in (picture.shape[:2], video.size_of(0)))
@@ -195,7 +211,7 @@ def animate(
         _check_length(video, reference_frame or 0, is_portrait)
 
     if crops_faces:
-        face_finder, _ = _load_fast(face_model or DEFAULT_FACE_MODEL)
+        face_finder, *_ = _load_fast(face_model or DEFAULT_FACE_MODEL, device)
         faces = FacePair(face_finder, picture, video, box, driving_box, reference_frame)
         iter_crops = partial(_iter_crops, model, video, faces.driving_window())
         inputs = _Inputs(drawing.canvas(faces.crop_picture()), iter_crops)
@@ -207,7 +223,7 @@ def animate(
         if windows and (crops_picture or finder or subject) and box is None:
             canvas = drawing.narrow(windows.find(picture))
         elif crops_only_picture:
-            alone = SubjectWindows(open_clip(source, whole.background), Cropping.of_model(model))
+            alone = SubjectWindows(still, Cropping.of_model(model))
             canvas = drawing.narrow(alone.canvas(0, picture))
         else:
             canvas = drawing.canvas(picture)
@@ -215,17 +231,17 @@ def animate(
         inputs = _Inputs(canvas, partial(_iter_seen, whole, video, windows, own_size), windows)
     first_frame, first_seen = next(inputs.iter_pairs())
     if finds_subject(model):
-        pose = drawing.find_subject(inputs.canvas.region, f"'{source}'")
-        _check_has_subject(whole, inputs, driving)
+        pose = drawing.find_subject(inputs.canvas.region, f"'{still.path}'")
+        _check_has_subject(whole, inputs, video.path)
         if is_heads:  # so that the picture is not searched again
             renders.driver = partial(model.driver, source_pose=pose, box=driving_box)
             renders.renderer = partial(model.renderer, source_pose=pose)  # type: ignore[method-assign]
     elif crop or crops_faces or crops_only_picture:
-        warn_if_unusual(model, [inputs.canvas.region], str(source))
-        warn_if_unusual(model, [first_seen], str(driving))
+        warn_if_unusual(model, [inputs.canvas.region], str(still.path))
+        warn_if_unusual(model, [first_seen], str(video.path))
     else:
-        drawing.check([picture], source)
-        whole.check([first_frame], driving)
+        drawing.check([picture], still.path)
+        whole.check([first_frame], video.path)
 
     start = (reference_frame or 0) if is_relative else None
     problems: dict[str, int] = {}
@@ -254,11 +270,20 @@ def animate(
         initial = None if start is None else next(islice(inputs.iter_pairs(), start, None))[1]
 
     pairs = inputs.iter_pairs()
-    outputs = iter_outputs(renders, drawing, inputs.canvas, pairs, initial, batch_size, adapt_scale)
+    outputs: Iterable[tuple[Image, Outputs, int]] = iter_outputs(
+        renders, drawing, inputs.canvas, pairs, initial, batch_size, adapt_scale
+    )
     beside = whole if side_by_side else None
-    count = _write(out, source, video, inputs, outputs, layer, start, beside)
+    outputs = track_progress(outputs, video.expected_length, str(out or "drawing"))
+    frames, times = _iter_frames(inputs, outputs, layer, start, beside), find_uneven_times(video)
+    if out is None:
+        return Render.of_frames(frames, video.fps, times, reference_frame=start)
+    counter = itertools.count()
+    counted = (frame for frame, _ in zip(frames, counter))
+    write_clip(Path(out), counted, video.fps, find_sound(video), times, inputs=paths)
+    count = next(counter)
     return AnimationResult(
-        out,
+        Path(out),
         frames=count,
         stated=count + video.num_unreadable,
         best_frame=start if best_frame else None,
@@ -269,11 +294,22 @@ def animate(
     )
 
 
-def _load_fast(ref: str | Path) -> tuple[Model, str]:
-    """Return a model whose backbones run in the device's precision, and that precision."""
-    model = load(ref, device=best_device())
-    plan = choose_precision(model, select_device())
-    return plan.model, plan.precision
+def _load_fast(model: Model | PathLike, device: str | None) -> tuple[Model, str, str]:
+    """Return a model whose backbones run in the device's precision, its name and that precision."""
+    model, name = load_for_drawing(model, device)
+    plan = choose_precision(model, next(model.parameters()).device)
+    return plan.model, name, plan.precision
+
+
+def _open_picture(source: Source, background: Colour | None) -> Recording:
+    """Open the picture that is animated; raise ValueError if there are several."""
+    if is_path(source):
+        path = Path(cast(PathLike, source))
+        return Recording(path, [path], background=background, as_displayed=True)
+    still = open_clip(source, background, "source")
+    if still.expected_length > 1:
+        raise ValueError("the source has several pictures. Give one, and then the driving video.")
+    return still
 
 
 def _check_has_subject(drawing: Drawing, inputs: _Inputs, path: Path) -> None:
@@ -308,37 +344,24 @@ def _check_length(video: Recording, reference_frame: int, is_portrait: bool) -> 
         write_line(Finding("single_picture", message, path=video.path, way=way))
 
 
-def _write(
-    out: Path,
-    source: Path,
-    video: Recording,
+def _iter_frames(
     inputs: _Inputs,
     outputs: Iterable[tuple[Image, Outputs, int]],
     layer: str,
     reference_frame: int | None,
     beside: Drawing | None,
-) -> int:
-    """Write the renders and return their number; ``beside`` shows the inputs next to them."""
-    canvas = inputs.canvas
-    windows = inputs.windows
-    count = 0
-
-    def iter_frames() -> Iterator[Image]:
-        nonlocal count
-        first = None
-        for frame, batch, row in track_progress(outputs, video.expected_length, str(out)):
-            centre = windows.destination(count, canvas, reference_frame) if windows else None
-            render = canvas.compose(batch, row, layer, centre)
-            if beside is None:
-                yield resize(render, canvas.size)
-            else:
-                shown = beside.canvas(frame)
-                first = first or shown
-                yield _side_by_side(canvas, first, shown.picture, render)
-            count += 1
-
-    write_alike(video, out, iter_frames(), source)
-    return count
+) -> Iterator[Image]:
+    """Yield the frames of the result; ``beside`` shows the inputs next to each."""
+    canvas, windows, first = inputs.canvas, inputs.windows, None
+    for number, (frame, batch, row) in enumerate(outputs):
+        centre = windows.destination(number, canvas, reference_frame) if windows else None
+        render = canvas.compose(batch, row, layer, centre)
+        if beside is None:
+            yield resize(render, canvas.size)
+        else:
+            shown = beside.canvas(frame)
+            first = first or shown
+            yield _side_by_side(canvas, first, shown.picture, render)
 
 
 def _iter_crops(model: Any, video: Recording, window: Crop) -> Iterator[tuple[Image, Image]]:
@@ -369,14 +392,6 @@ def _side_by_side(source: Canvas, first: Canvas, driving: Image, render: Image) 
     )
     panels = (source.picture, size), (driving, driving_size), (render, size)
     return np.hstack([resize(*panel) for panel in panels])
-
-
-def check_paths(out: Path, *inputs: Path) -> None:
-    """Check the paths before the model is loaded; an input is never overwritten."""
-    check_output(out, CLIP, inputs)
-    for path in inputs:
-        if not path.exists():
-            raise FileNotFoundError(f"there is no input '{path}'. Give an image and a video.")
 
 
 def iter_batches(

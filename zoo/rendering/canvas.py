@@ -3,6 +3,7 @@
 This file alone tells the two apart. The commands get a `Canvas` from `Drawing`, and use it alike.
 """
 
+import copy
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import cached_property
@@ -28,7 +29,11 @@ from registry.contract import Landmarks, Layers, Outputs, has_field, need
 from registry.errors import ConfigError
 from registry.framing import WHITE
 from registry.signatures import find_method
+from registry.type_aliases import PathLike
+from zoo.catalog.abilities import advise_models
 from zoo.inference.crops.cropping import Cropping, has_learned_crops
+from zoo.models.load import as_model
+from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
 from zoo.models.suitability import warn_if_stretched, warn_if_transparent, warn_if_unusual
 from zoo.rendering.display_aspect import Image, display_size, resize
@@ -37,6 +42,13 @@ LAYERS = ("mask", "foreground", "background")
 CUTOUT = "subject"  # the foreground with the mask as its transparency
 FEATHER = 0.04  # of a window's side: over this distance a render fades into the picture around it
 DISPLAY_SIZE = 256  # pixels; a model's smaller square is enlarged by a whole factor, up to this
+
+
+def load_for_drawing(model: Model | PathLike, device: str | None) -> tuple[Model, str]:
+    """Return a model in evaluation mode, and its name; the caller's own is never changed."""
+    model, name = as_model(model, device)
+    is_training = any(part.training for part in model.modules())
+    return copy.deepcopy(model).eval() if is_training else model, name
 
 
 class Drawing:
@@ -126,26 +138,41 @@ class Drawing:
 
     def forecast(
         self, context: Sequence[Image], canvas: Canvas, steps: int, where: str, **options: Any
-    ) -> Iterable[Tensor]:
-        """Return the renders (3, h, w) that follow some frames, the last of which is the canvas."""
-        iterate = find_method(self._model, "iter_forecast")
-        if finds_head := isinstance(self._model, HeadForecast):
+    ) -> Iterable[Outputs]:
+        """Return what follows some frames, the last of which is the canvas.
+
+        Each has its ``render``, and its landmarks and layers if the model gives these.
+        """
+        model = self._model
+        iterate = find_method(model, "iter_forecast")
+        if finds_head := isinstance(model, HeadForecast):
             options |= {"where": where, **self._choice}
-        if finds_head or (iterate and getattr(self._model, "context_background", False)):
+        if finds_head or (iterate and getattr(model, "context_background", False)):
             size = canvas.region_size  # the images of a folder may differ
             seen = [resize(self.canvas(frame).region, size) for frame in context]
         else:
             seen = [self.preprocess.fitted(frame)[0] for frame in context]
-        frames = self.to_tensor(seen)[None]
+        frames, last = self.to_tensor(seen)[None], self.to_tensor([canvas.region])
+        if draws_own_predictions(model):
+            predictions: Iterable[Outputs] = model.iter_predictions(frames, steps, last, **options)
+            return predictions
         if not self._any_size:
-            return list(self._model.forecast(frames, steps, **options)[0])
-        last = self.to_tensor([canvas.region])  # one at a time, since they may be large
-        if iterate is None:
+            renders = model.forecast(frames, steps, **options).unbind(dim=1)
+        elif iterate is None:
             raise ConfigError(
                 f"{self._ref} has a working_size, so it needs a method iter_forecast(frames, "
                 "steps, last). Add it, or set working_size to None."
             )
-        return (batch[0] for batch in iterate(frames, steps, last, **options))
+        else:
+            renders = iterate(frames, steps, last, **options)  # one at a time; they may be large
+        return (Outputs(render=render) for render in renders)
+
+
+def draws_own_predictions(model: Any) -> bool:
+    """Return whether ``iter_predictions`` gives a model's forecast; a subclass may change that."""
+    names = {"forecast", "iter_forecast", "iter_predictions"}
+    owner = next(base for base in model.pipeline_class.__mro__ if names & vars(base).keys())
+    return "iter_predictions" in vars(owner)
 
 
 def to_crop(box: Sequence[int], flag: str) -> Crop:
@@ -159,9 +186,9 @@ def check_layer(layer: str, names: Sequence[str]) -> None:
     """Refuse a layer that is not among a model's ``layer_names``; every model has ``render``."""
     needed = {"render": (), CUTOUT: ("foreground", "mask")}.get(layer, (layer,))
     if not set(needed) <= set(names):
-        raise ValueError(
-            f"this model has no layer '{layer}'. A factorized one has {', '.join(LAYERS)}."
-        )
+        if layer not in (*LAYERS, CUTOUT):
+            raise ValueError(f"there is no layer '{layer}'. Give render, {', '.join(LAYERS)}.")
+        raise ValueError(f"this model has no layer '{layer}'. {advise_models('layers')}")
 
 
 def select_layer(outputs: Outputs, layer: str) -> Tensor:

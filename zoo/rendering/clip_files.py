@@ -1,17 +1,20 @@
 """Open the clips that the drawing commands read, and write those that they draw."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, islice
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.media.recording import Recording
+from components.data.media.image_stack import ImageStack, is_path
+from components.data.media.recording import IN_MEMORY, Recording
 from components.data.media.transparency import Colour, warn_of_video_alpha
 from components.data.media.video_writer import write_gif, write_video
 from registry.framing import WHITE
-from registry.io.folders import claim_file
+from registry.io.folders import CLIP, FileKind, check_output, claim_file
+from registry.type_aliases import PathLike
 from zoo.rendering.display_aspect import Image, resize
 
 QUANTIZER = 17  # of H.264; the encoder's own choice would blur teeth and eyelids
@@ -19,12 +22,32 @@ SMALL_PIXELS, SMALL_QUANTIZER = 320 * 240, 10  # players enlarge such a video, w
 SILENT_SUFFIXES = (".gif", ".tif", ".tiff")
 
 
-def open_clip(path: Path, background: Colour | None = WHITE) -> Recording:
-    """Open a video, an image or a folder as a viewer shows it, with a colour behind it."""
-    clip = Recording(path, background=background, as_displayed=True)
+def open_clip(source: Any, background: Colour | None = WHITE, name: str = IN_MEMORY) -> Recording:
+    """Open what ``zoo.predict`` takes as a viewer shows it, with a colour behind it.
+
+    Messages call images in memory by ``name``.
+    """
+    if not is_path(source):
+        return Recording(Path(name), ImageStack(source), background=background, as_displayed=True)
+    clip = Recording(Path(source), background=background, as_displayed=True)
     if clip.reader is not None:
-        warn_of_video_alpha(path, background)
+        warn_of_video_alpha(clip.path, background)
     return clip
+
+
+def list_paths(*sources: Any) -> list[Path]:
+    """Return the files and folders that some inputs name, which a result must not replace."""
+    items = (each if isinstance(each, (list, tuple)) else [each] for each in sources)
+    return [Path(item) for item in chain.from_iterable(items) if is_path(item)]
+
+
+def check_paths(out: PathLike | None, inputs: Sequence[Path], kind: FileKind = CLIP) -> None:
+    """Check the paths before the model is loaded; an input is never overwritten."""
+    if out is not None:
+        check_output(Path(out), kind, inputs)
+    for path in inputs:
+        if not path.exists():
+            raise FileNotFoundError(f"there is no input '{path}'. Give an image and a video.")
 
 
 def iter_same_size(clip: Recording) -> Iterator[Image]:
@@ -43,11 +66,10 @@ def find_uneven_times(clip: Recording) -> NDArray[np.float64] | None:
     return times
 
 
-def write_alike(clip: Recording, out: Path, frames: Iterable[Image], source: Path) -> None:
-    """Write a frame for each of a clip's, with its timing and, in an .mp4, its sound."""
+def find_sound(clip: Recording) -> Path | None:
+    """Return the file whose sound a result of a clip keeps, if it may have any."""
     has_sound = clip.reader is not None and clip.path.suffix.lower() not in SILENT_SUFFIXES
-    sound = clip.path if has_sound else None
-    write_clip(out, frames, clip.fps, sound, find_uneven_times(clip), inputs=[source, clip.path])
+    return clip.path if has_sound else None
 
 
 def write_clip(

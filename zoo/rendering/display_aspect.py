@@ -1,6 +1,7 @@
 """Give a model's square images the aspect ratio of the frames that they stand for."""
 
 import math
+from collections.abc import Sequence
 from typing import Any, cast
 
 import cv2
@@ -35,6 +36,11 @@ def resize(image: Image, size: tuple[int, int]) -> Image:
     return cast(
         Image, cv2.resize(np.ascontiguousarray(image), size, interpolation=cv2.INTER_LINEAR)
     )
+
+
+def shrink_to(image: Image, size: Sequence[int]) -> Image:
+    """Reduce an image to (width, height), as a plain array."""
+    return np.asarray(cv2.resize(np.ascontiguousarray(image), size, interpolation=cv2.INTER_AREA))
 
 
 def scale_to_height(size: tuple[int, int], height: int) -> tuple[int, int]:

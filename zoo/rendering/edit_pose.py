@@ -1,7 +1,6 @@
 """Reconstruct images with moved landmarks."""
 
-import re
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import lru_cache
 from itertools import chain, islice
@@ -12,21 +11,22 @@ import cv2
 import numpy as np
 import torch
 
-from components.data.media.resize import fit_image, to_normalized, to_pixels
+from components.data.media.resize import fit_image
 from components.rendering.animation import as_renders, find_poses
 from components.rendering.methods import finds_subject
-from components.visualization.images import write_png
-from registry.contract import Landmarks, Outputs
+from registry.contract import Landmarks, Outputs, need
 from registry.errors import ConfigError
 from registry.limits import MAX_EDITED_FRAMES
 from registry.signatures import accepts
-from registry.type_aliases import Array
+from registry.type_aliases import Array, PathLike
+from zoo.catalog.abilities import advise_models
 from zoo.inference.crops.cropping import Cropping
-from zoo.models.load import best_device, load
-from zoo.rendering.canvas import LAYERS, Canvas, Drawing, check_layer
+from zoo.inference.inputs import Source
+from zoo.models.model import Model
+from zoo.rendering.canvas import LAYERS, Canvas, Drawing, check_layer, load_for_drawing
 from zoo.rendering.clip_files import open_clip
 from zoo.rendering.display_aspect import Image, resize
-from zoo.rendering.factorization import ALL_LAYERS, draw_factorization
+from zoo.rendering.factorization import ALL_LAYERS, draw_panels, draw_row
 from zoo.rendering.subject_windows import SubjectWindows
 
 
@@ -34,8 +34,8 @@ class Editor:
     """Frames that a model reconstructs in poses of one's choice.
 
     Args:
-        ref: as for ``zoo.load``.
-        inputs: images, folders of images and videos; only the first `MAX_EDITED_FRAMES` frames.
+        model, device: as for ``zoo.predict``.
+        inputs: each as ``zoo.predict`` takes it; only the first `MAX_EDITED_FRAMES` frames count.
         box: (left, top, width, height) in pixels: the part of each frame to work on, for a model
             with a ``working_size``. Such a model renders frames at their own size. For a model of
             heads, the box only chooses the head.
@@ -58,38 +58,41 @@ class Editor:
 
     def __init__(
         self,
-        ref: str | Path,
-        inputs: Iterable[str | Path],
+        model: Model | PathLike,
+        inputs: Iterable[Source],
         box: Sequence[int] | None = None,
         *,
         crop: bool | None = None,
         subject: str | None = None,
+        device: str | None = None,
     ) -> None:
         if (crop or subject is not None) and box is not None:
             raise ValueError("--box excludes --crop and --subject. Give only one of them.")
-        self.model: Any = load(ref, device=best_device())
+        self.model: Any
+        self.model, ref = load_for_drawing(model, device)
         renders = as_renders(self.model)
         if renders is None or self.model.preprocess is None:
-            raise ConfigError(
-                f"{ref} does not reconstruct images. Give a model that has a decoder."
-            )
+            raise ConfigError(f"{ref} does not reconstruct images. {advise_models('draw')}")
         self._renders, self._drawing = renders, Drawing(self.model, ref, box)
         self._finds_subject = finds_subject(self.model)
         if crop is False and subject is not None:
             raise ValueError("--subject chooses what to crop. Leave out --no-crop.")
         self._crop = True if subject is not None else crop and not self._finds_subject
         self._subject = subject
-        self._windows: dict[str | Path, SubjectWindows] = {}
-        inputs = list(inputs)
-        self._clips = {path: open_clip(Path(path), self._drawing.background) for path in inputs}
-        fitted = chain.from_iterable(map(self._iter_fitted, inputs))
+        self._windows: dict[Path, SubjectWindows] = {}
+        background = self._drawing.background
+        clips = [open_clip(each, background, f"image {n}") for n, each in enumerate(inputs)]
+        if not clips:
+            raise ValueError("there are no images. Give at least one.")
+        self._clips = {clip.path: clip for clip in clips}
+        fitted = chain.from_iterable(self._iter_fitted(clip.path) for clip in clips)
         self.frames, self.affines, self.origins = zip(*islice(fitted, MAX_EDITED_FRAMES))
         self.canvas = lru_cache(maxsize=8)(self._open_canvas)
         self.layers = [name for name in LAYERS if name in renders.layer_names]
         self.landmarks = lru_cache(maxsize=64)(self._predict_landmarks)
         self._renderer = lru_cache(maxsize=1)(self.make_renderer)
 
-    def _iter_fitted(self, path: str | Path) -> Iterator[tuple[Image, Any, tuple[Any, int]]]:
+    def _iter_fitted(self, path: Path) -> Iterator[tuple[Image, Any, tuple[Any, int]]]:
         """Yield each frame of an input as the model sees it, with its affine and its origin."""
         preprocess = self._drawing.preprocess
         clip = self._clips[path]
@@ -161,27 +164,37 @@ class Editor:
             xy: (K, 2), new positions of its landmarks in [-1, 1]; None leaves them where they are.
             appearance: index of the frame that gives the appearance; None for the same frame.
             layer: ``render``, or one of ``self.layers``. ``subject`` is the foreground in RGBA.
-                ``all`` is a row with titles: the frame, the landmarks, any part maps, each layer
-                and the render. Of a head, it is a close-up.
+                ``all`` is a row of :meth:`draw_panels` with titles. Of a head, it is a close-up.
 
         Raises:
             ValueError: ``xy`` has the wrong shape, or the model has no such layer.
 
         Source: factorized fig 6
         """
+        if layer == ALL_LAYERS:
+            return draw_row(self.draw_panels(number, xy, appearance, for_figure=True))
+        check_layer(layer, self.layers)
+        canvas, outputs = self._render(number, xy, appearance)
+        return resize(canvas.compose(outputs, layer=layer), canvas.size)
+
+    def draw_panels(
+        self, number: int, xy: Any = None, appearance: int | None = None, for_figure: bool = False
+    ) -> dict[str, Image]:
+        """Return the frame, its landmarks, any maps, each layer and the render, by their names."""
+        canvas, outputs = self._render(number, xy, appearance)
+        pose = need(outputs, "landmarks")
+        points = np.where(self.find_shown(number)[:, None], pose.xy[0].float().cpu(), np.nan)
+        edges = self.model.keypoints["edges"]
+        return draw_panels(canvas, outputs, points, edges, self.layers, for_figure=for_figure)
+
+    @torch.no_grad()
+    def _render(self, number: int, xy: Any, appearance: int | None) -> tuple[Canvas, Outputs]:
         appearance = number if appearance is None else appearance
-        canvas, pose = self.canvas(appearance), self.pose(number, xy, appearance)
-        check_layer("render" if layer == ALL_LAYERS else layer, self.layers)
+        pose = self.pose(number, xy, appearance)
         # Only a model that finds its subject is slow to start; another may have new weights.
         make_renderer = self._renderer if self._finds_subject else self.make_renderer
         outputs = make_renderer(appearance)(pose)
-        if layer != ALL_LAYERS:
-            return resize(canvas.compose(outputs, layer=layer), canvas.size)
-        pose = outputs.landmarks or pose
-        points = np.where(self.find_shown(number)[:, None], pose.xy[0].float().cpu(), np.nan)
-        return draw_factorization(
-            canvas, outputs, points, self.model.keypoints["edges"], self.layers
-        )
+        return self.canvas(appearance), replace(outputs, landmarks=outputs.landmarks or pose)
 
     def original(self, number: int) -> Image:
         """Return a frame itself, at the size at which :meth:`draw` renders it."""
@@ -198,62 +211,3 @@ class Editor:
         if self._finds_subject and appearance not in (None, number):
             pose = self.model.retarget(pose, self.landmarks(appearance), found)
         return pose
-
-
-def write_edit(
-    editor: Editor,
-    image: str | Path,
-    moves: Mapping[int, Sequence[float]] | Mapping[str, Sequence[float]],
-    out: str | Path,
-    layer: str,
-) -> list[list[float]]:
-    """Write an image reconstructed with moved landmarks.
-
-    Args:
-        editor: one that has opened the image, after ``out`` was claimed.
-        image: the file of that image.
-        moves: a landmark's index or name -> (x, y) by which it moves, in pixels of the image.
-            A group of the model moves as one, and so do all names that begin with ``left_ear``.
-        out: the PNG file; it has the size of the image if the model has a ``working_size``, and
-            else the model's resolution and the aspect ratio of what it sees of the image.
-        layer: ``render``, or the ``mask``, ``foreground`` or ``background`` of a model with layers.
-            Its ``subject`` is transparent outside the mask. ``all`` shows the image, its landmarks,
-            any part maps, the layers and the render side by side.
-
-    Returns:
-        The new landmarks in pixels of the image, (K, 2), also those that lie beyond it.
-
-    Raises:
-        ValueError: there is no such landmark or layer.
-    """
-    affine = editor.affines[0]
-    pixels = to_pixels(editor.landmarks(0).xy[0].cpu().numpy(), affine)
-    names = list(editor.model.keypoints["names"])
-    for landmark, offset in moves.items():
-        indices = _select_landmarks(landmark, names, editor.model.keypoints.get("groups", {}))
-        if not (shown := [index for index in indices if editor.find_shown(0)[index]]):
-            name = landmark if isinstance(landmark, str) else names[landmark]
-            raise ValueError(f"--move: '{image}' does not show {name}. Move another one.")
-        pixels[shown] += offset
-    drawn = editor.draw(0, to_normalized(pixels, affine), layer=layer)
-    write_png(Path(out), drawn, synthetic=True)
-    landmarks: list[list[float]] = pixels.tolist()
-    return landmarks
-
-
-def _select_landmarks(
-    landmark: int | str, names: Sequence[str], groups: Mapping[str, Sequence[int]]
-) -> list[int]:
-    """Return the indices that a number, a name, a group or the first words of names mean."""
-    if not isinstance(landmark, str):
-        if not 0 <= landmark < len(names):
-            raise ValueError(f"--move: landmarks are 0 to {len(names) - 1}, not {landmark}.")
-        return [landmark]
-    if landmark in names:
-        return [names.index(landmark)]
-    if landmark in groups:
-        return list(groups[landmark])
-    if indices := [index for index, name in enumerate(names) if name.startswith(f"{landmark}_")]:
-        return indices
-    stems = ", ".join(dict.fromkeys(re.sub(r"_\d+$", "", name) for name in (*names, *groups)))
-    raise ValueError(f"--move: no landmark is called '{landmark}'. Give one of {stems}.")

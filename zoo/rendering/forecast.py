@@ -1,7 +1,8 @@
-"""Video prediction: write the frames that a model expects after a clip."""
+"""Video prediction: draw the frames that a model expects after a clip."""
 
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 from itertools import chain
 from pathlib import Path
 from typing import Any
@@ -10,43 +11,70 @@ import numpy as np
 
 from components.layers.condition import Choice, find_condition
 from components.pipelines.pose_forecast import PoseForecast
-from components.visualization.images import BORDER_COLOURS
+from components.rendering.methods import find_layer_names
+from components.visualization.images import BORDER_COLOURS, write_png
+from registry.advice import public_function
+from registry.contract import Outputs, need
 from registry.errors import ConfigError
 from registry.findings import Finding
+from registry.io.folders import CLIP, PICTURE, claim_file
 from registry.limits import MAX_FORECAST_FPS, check_forecast_length, refuse_above
 from registry.protocols import Forecasts
 from registry.runtime.progress import write_line
-from registry.type_aliases import Array
+from registry.type_aliases import Array, PathLike
 from registry.wording import format_count
-from zoo.models.load import best_device, load
-from zoo.rendering.animate import check_paths
-from zoo.rendering.canvas import Drawing
-from zoo.rendering.clip_files import find_uneven_times, open_clip, write_clip
+from zoo.catalog.abilities import advise_models
+from zoo.inference.inputs import Source
+from zoo.models.model import Model
+from zoo.rendering.canvas import Canvas, Drawing, draws_own_predictions, load_for_drawing
+from zoo.rendering.clip_files import (
+    check_paths,
+    find_uneven_times,
+    list_paths,
+    open_clip,
+    write_clip,
+)
+from zoo.rendering.display_aspect import Image, scale_to_height, shrink_to
+from zoo.rendering.factorization import ALL_LAYERS, draw_panels, draw_rows
+from zoo.rendering.render import Render
 
+MAX_COLUMNS, ROW_HEIGHT = 8, 320  # of the picture of all layers; the most pixels
 FINAL_SECONDS = 0.8  # over which the frame rate at a clip's end is measured
 ASSUMED_FPS = "'{path}' has no timestamps, so it counts as {fps:g} frames per second. Give --fps."
 
 
+@dataclass(frozen=True, slots=True)
+class ForecastResult:
+    """What :func:`forecast` wrote."""
+
+    out: Path
+    seen: int  # frames that the model was given
+    predicted: int
+
+
+@public_function
 def forecast(
-    ref: str | Path,
-    clip: str | Path,
-    out: str | Path,
+    model: Model | PathLike,
+    clip: Source,
+    out: PathLike | None = None,
     *,
     frames: int = 10,
     fps: float | None = None,
     box: Sequence[int] | None = None,
     border: bool = True,
     condition: Choice = None,
-) -> int:
-    """Write the last frames of a clip and, in a red border, those that a model predicts next.
+    layer: str = "render",
+    device: str | None = None,
+) -> Render | ForecastResult:
+    """Return the last frames of a clip and, in a red border, those that a model predicts next.
 
     A model with a ``working_size`` moves the pixels of the last frame, and the result has the size
     of the clip, with the border inside it. Any other renders at its own size.
 
     Args:
-        ref: as for ``zoo.load``.
-        clip: video, GIF or folder of images; one picture, if the model needs no more.
-        out: .mp4 or .gif. The input is never overwritten.
+        model, device: as for :func:`zoo.predict`.
+        clip: as :func:`zoo.predict` takes it; one picture, if the model needs no more.
+        out: write the result to this .mp4 or .gif, frame by frame, in place of returning it.
         frames: number of frames to predict.
         fps: the clip's frames per second, in place of its timestamps. Without it, the forecast
             has the rate of the clip's last frames, or 25 if these have no timestamps.
@@ -54,35 +82,38 @@ def forecast(
             with a ``working_size``. For a model of heads, it only chooses the head.
         border: draw the borders, grey and red.
         condition: the name or number of a class, or a vector, for a model that takes one.
+        layer: ``all`` gives one picture, whose ``out`` is a .png. It has a column for up to eight
+            predicted frames, and rows of their landmarks, any mask and foreground, and renders.
 
     Returns:
-        The number of context frames that the model was given.
+        The clip (T, H, W, 3), whose ``about["seen"]`` first frames are those that the model was
+        given. With ``out``, only that number.
 
     Raises:
         ZooError, ConfigError: the model does not exist, or does not forecast.
         OSError, ValueError: the clip is too short or cannot be read, or the result cannot be
             written.
     """
-    clip, out = Path(clip), Path(out)
-    check_paths(out, clip)
+    if layer not in ("render", ALL_LAYERS):
+        raise ValueError(f"--layer of a forecast is render or {ALL_LAYERS}, not '{layer}'.")
+    paths = list_paths(clip)
+    check_paths(out, paths, PICTURE if layer == ALL_LAYERS else CLIP)
     check_forecast_length(frames, "--frames")
     if fps is not None and not fps > 0:
         raise ValueError(f"--fps must be a positive number of frames per second, not {fps}.")
     refuse_above(MAX_FORECAST_FPS, fps, "--fps", "frames per second")
-    model = load(ref, device=best_device())
+    model, ref = load_for_drawing(model, device)
     if model.preprocess is None or not isinstance(model, Forecasts):
-        raise ConfigError(f"{ref} does not forecast. Give a model such as forecast-people.")
-    layer = find_condition(model)
-    if layer is None and condition is not None:
-        raise ConfigError(f"{ref} takes no condition. Leave out --condition.")
-    if layer is not None and condition is None:
-        raise ConfigError(f"{ref} needs --condition with {layer.describe()}.")
-    options: dict[str, Any] = {} if layer is None else {"condition": layer.parse(condition, 1)}
+        raise ConfigError(f"{ref} does not forecast. {advise_models('forecast')}")
+    if layer == ALL_LAYERS and not draws_own_predictions(model):
+        raise ConfigError(f"{ref} has no rows to show. {advise_models('forecast')}")
+    options = _parse_condition(model, ref, condition)
     drawing = Drawing(model, ref, box)
-    video = open_clip(clip, drawing.background)
+    video = open_clip(clip, drawing.background, "clip")
+    name = video.path
     times = find_uneven_times(video) if fps is None else None
     if fps is None and isinstance(model, PoseForecast) and video.stated_fps is None:
-        write_line(Finding("assumed_fps", ASSUMED_FPS, "note", path=clip, fps=video.fps))
+        write_line(Finding("assumed_fps", ASSUMED_FPS, "note", path=name, fps=video.fps))
     fps = fps or _measure_final_rate(times) or video.fps
     stride, least, most = 1, model.frames, model.frames
     if isinstance(model, PoseForecast):  # it sees a time, whatever the frame rate
@@ -91,10 +122,10 @@ def forecast(
     context = list(deque(video, maxlen=most))
     if len(context) < least:
         raise ValueError(
-            f"'{clip}' has {format_count(len(context), 'frame')}, but {ref} must see {least}."
+            f"'{name}' has {format_count(len(context), 'frame')}, but {ref} must see {least}."
         )
     canvas = drawing.canvas(context[-1])
-    drawing.check(context, clip)
+    drawing.check(context, name)
     seen = (drawing.canvas(frame).picture for frame in context)
     given = slice((len(context) - 1) % stride, None, stride)
     if times is not None:
@@ -102,15 +133,49 @@ def forecast(
         if isinstance(model, PoseForecast):
             options["times"] = times[given]
         times = np.append(times, times[-1] + np.arange(1, frames + 1) / fps)
-    where = f"the last frame of '{clip}'" if video.expected_length > 1 else f"'{clip}'"
-    renders = drawing.forecast(context[given], canvas, frames, where, **options)
-    predicted = map(canvas.paste, renders)
+    where = f"the last frame of '{name}'" if video.expected_length > 1 else f"'{name}'"
+    steps = drawing.forecast(context[given], canvas, frames, where, **options)
+    if layer == ALL_LAYERS:
+        picture = _draw_figure(model, canvas, steps, frames)
+        if out is None:
+            return Render.of_picture(picture, seen=len(context))
+        with claim_file(Path(out), PICTURE, inputs=paths):
+            write_png(Path(out), picture, synthetic=True)
+        return ForecastResult(Path(out), len(context), frames)
+    predicted = (canvas.paste(need(outputs, "render")[0]) for outputs in steps)
     output = (
         canvas.present(frame, BORDER_COLOURS[number >= len(context)] if border else None)
         for number, frame in enumerate(chain(seen, predicted))
     )
-    write_clip(out, output, fps, times=times, inputs=[clip])
-    return len(context)
+    if out is None:
+        return Render.of_frames(output, fps, times, seen=len(context))
+    write_clip(Path(out), output, fps, times=times, inputs=paths)
+    return ForecastResult(Path(out), len(context), frames)
+
+
+def _parse_condition(model: Model, ref: str, condition: Choice) -> dict[str, Any]:
+    """Return the argument that gives a model its condition, if it takes one."""
+    layer = find_condition(model)
+    if layer is None and condition is not None:
+        raise ConfigError(f"{ref} takes no condition. Leave out --condition.")
+    if layer is not None and condition is None:
+        raise ConfigError(f"{ref} needs --condition with {layer.describe()}.")
+    return {} if layer is None else {"condition": layer.parse(condition, 1)}
+
+
+def _draw_figure(model: Model, canvas: Canvas, steps: Iterable[Outputs], count: int) -> Image:
+    """Return rows of the landmarks, the layers and the renders of evenly spaced steps."""
+    chosen, moments = np.linspace(0, count - 1, MAX_COLUMNS).round(), []
+    layers = [name for name in ("mask", "foreground") if name in find_layer_names(model)]
+    edges = model.keypoints["edges"]
+    for outputs in (each for step, each in enumerate(steps) if step in chosen):
+        xy = need(outputs, "landmarks").xy[0].float().cpu().numpy()
+        panels = draw_panels(canvas, outputs, xy, edges, layers, for_figure=True, on_render=True)
+        size = scale_to_height(
+            panels["render"].shape[1::-1], min(len(panels["render"]), ROW_HEIGHT)
+        )
+        moments.append({name: shrink_to(panel, size) for name, panel in panels.items()})
+    return draw_rows(moments, ("landmarks", *layers, "render"))
 
 
 def _measure_final_rate(times: Array | None) -> float | None:

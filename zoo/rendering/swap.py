@@ -2,62 +2,87 @@
 
 import warnings
 from collections.abc import Sequence
+from contextlib import nullcontext
 from itertools import product
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 
 from components.data.media.frame_iterators import list_images
+from components.data.media.image_stack import is_path, list_given_images
 from components.data.media.limits import MAX_IMAGE_PIXELS
 from components.data.media.recording import Recording
 from components.visualization.images import write_png
+from registry.advice import public_function
 from registry.errors import ConfigError
 from registry.findings import KeypointZooWarning, warn, with_origin
 from registry.io.folders import PICTURE, claim_file
 from registry.limits import MAX_SWAPPED_PICTURES
 from registry.runtime.progress import track_progress
+from registry.type_aliases import PathLike
+from zoo.inference.inputs import Source
+from zoo.models.model import Model
+from zoo.rendering.clip_files import list_paths
 from zoo.rendering.display_aspect import Image
 from zoo.rendering.edit_pose import Editor
+from zoo.rendering.render import Render
 
 
+@public_function
 def swap(
-    ref: str | Path,
-    images: Sequence[str | Path],
-    out: str | Path,
+    model: Model | PathLike,
+    images: Source,
+    out: PathLike | None = None,
     *,
     box: Sequence[int] | None = None,
     crop: bool | None = None,
     subject: str | None = None,
-) -> int:
-    """Write a PNG grid in which each image is rendered in the pose of every other.
+    device: str | None = None,
+) -> Render:
+    """Return a grid in which each picture is drawn in the pose of every other.
 
     The first row shows the poses, the first column the appearances. A rendering has the aspect
-    ratio of its appearance, and is centred on white if the images differ in shape. A model with a
-    ``working_size`` renders each image at its own size.
+    ratio of its appearance, and is centred on white if the pictures differ in shape. A model with a
+    ``working_size`` renders each at its own size.
 
     Args:
-        ref, images, box, crop, subject: see :class:`Editor`.
-        out: the file.
+        model, device: as for :func:`zoo.predict`.
+        images: the pictures, as :func:`zoo.predict` takes them. A list may also name folders.
+        out: a PNG file to which the grid is also written.
+        box: (left, top, width, height) in pixels: the part of each picture to work on, for a model
+            with a ``working_size``. For a model of heads, it only chooses the head.
+        crop: instead of a box, find the subject of each input as ``prepare video`` does. None crops
+            for a model that has learned from crops, unless the input is one already.
+        subject: as for :func:`zoo.predict`; it implies ``crop``.
 
     Returns:
-        The number of images.
+        The grid ((N + 1) H, (N + 1) W, 3) of N pictures. ``about["pictures"]`` is N.
 
     Raises:
-        ConfigError: there are too many images, or the grid would have too many pixels.
+        ZooError, ConfigError: the model does not exist or does not draw, or the grid is too large.
+        OSError, ValueError: a picture cannot be read, or shows no subject.
 
-    Source: factorized fig 5; keypointgan fig 11
+    Source: factorized fig 5; keypointgan fig 9; keypointgan fig 11
     """
-    with claim_file(Path(out), PICTURE, inputs=images):
-        _check_count(
-            sum(
-                Recording(Path(path), list_images(Path(path)) or None).expected_length
-                for path in images
-            )
-        )
-        editor = Editor(ref, images, box, crop=crop, subject=subject)
+    if is_path(images):
+        images = [images]
+    inputs = list(images if isinstance(images, (list, tuple)) else list_given_images(images))
+    claim = None if out is None else claim_file(Path(out), PICTURE, inputs=list_paths(inputs))
+    with claim or nullcontext():
+        _check_count(sum(map(_count_pictures, inputs)))
+        editor = Editor(model, inputs, box, crop=crop, subject=subject, device=device)
         _check_count(len(editor.frames))  # a video's header may understate its length
-        write_png(Path(out), _draw_grid(editor), synthetic=True)
-    return len(editor.frames)
+        grid = _draw_grid(editor)
+        if out is not None:
+            write_png(Path(out), grid, synthetic=True)
+    return Render.of_picture(grid, pictures=len(editor.frames))
+
+
+def _count_pictures(source: Any) -> int:
+    if not is_path(source):
+        return 1
+    return Recording(Path(source), list_images(Path(source)) or None).expected_length
 
 
 def _check_count(count: int) -> None:

@@ -1,5 +1,6 @@
 """Images that a program gives: arrays, tensors, PIL images, or lists of them."""
 
+import io
 import os
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
@@ -12,12 +13,13 @@ from PIL import Image, ImageOps
 
 from components.data.media.bit_depth import estimate_white_level, sample_indices, to_uint8
 from components.data.media.files import check_exists, is_single_image
-from components.data.media.images import Pixels, read_frame
+from components.data.media.images import PILLOW_ERRORS, Pixels, read_frame
+from components.data.media.limits import MAX_IMAGE_PIXELS, check_pixel_count
 from components.data.media.transparency import Colour, blend, read_on, to_rgba
 from registry.type_aliases import Array
 
 CHANNELS = (1, 3, 4)  # gray, RGB and RGBA
-ACCEPTED = "a path, a NumPy array, a tensor, a PIL image, or a list of images"
+ACCEPTED = "a path, a NumPy array, a tensor, a PIL image, a file's bytes, or a list of images"
 RANGE_TOLERANCE = 0.1  # how far floats may exceed [0, 1]: decoders and resizing overshoot
 
 
@@ -37,7 +39,7 @@ class ImageStack:
     """
 
     def __init__(self, source: Any) -> None:
-        self._items = _list_images(source)
+        self._items = list_given_images(source)
         if not len(self._items):
             raise ValueError("there are no images. Give at least one.")
         are_files = isinstance(self._items, list) and all(map(is_path, self._items))
@@ -84,10 +86,26 @@ def is_path(source: Any) -> bool:
     return isinstance(source, (str, os.PathLike))
 
 
-def _list_images(source: Any) -> Any:
+def decode_bytes(image: Any) -> Any:
+    """Return the PIL image of a file's bytes, and anything else as it is.
+
+    Raises:
+        OSError: they are no picture, or it has too many pixels.
+    """
+    if not isinstance(image, bytes):
+        return image
+    try:
+        opened = Image.open(io.BytesIO(image))
+    except (*PILLOW_ERRORS, Image.DecompressionBombError) as error:
+        raise OSError("these bytes are no picture. Give a video by its path.") from error
+    check_pixel_count(Path("bytes"), opened.size, MAX_IMAGE_PIXELS)
+    return opened
+
+
+def list_given_images(source: Any) -> Any:
     """Return a source as something with a length, whose items are single images."""
-    if isinstance(source, Image.Image):
-        return [source]
+    if isinstance(source, (Image.Image, bytes)):
+        return [decode_bytes(source)]
     if hasattr(source, "shape") and getattr(source, "dtype", None) != np.dtype(object):
         shape = tuple(source.shape)
         is_one = len(shape) == 2 or (len(shape) == 3 and {shape[0], shape[2]} & set(CHANNELS))
@@ -99,12 +117,13 @@ def _list_images(source: Any) -> Any:
             return [source] if is_one else source
         if len(shape) != 1 or np.asarray(source[:0]).dtype.kind != "U":
             raise ValueError(f"an array of shape {shape} is neither an image nor a stack of them.")
-    if isinstance(source, (bytes, Mapping)) or not isinstance(source, Iterable):
+    if isinstance(source, Mapping) or not isinstance(source, Iterable):
         raise TypeError(f"cannot find landmarks in {type(source).__name__}. Give {ACCEPTED}.")
     # A reader may deliver each frame in the same buffer.
     is_stream = isinstance(source, Iterator)
     items: list[Any] = [
-        each.copy() if is_stream and isinstance(each, np.ndarray) else each for each in source
+        each.copy() if is_stream and isinstance(each, np.ndarray) else decode_bytes(each)
+        for each in source
     ]
     for t, item in enumerate(items):
         if is_path(item):

@@ -193,7 +193,7 @@ class Recording:
         """Return frame ``t``; the images of a folder share one scale if they have over 8 bits."""
         if self.reader is not None:
             return self.reader.read(t)
-        if self._stack is not None:
+        if self._stack is not None and not (self.images and self._as_displayed):
             return self._stack.read(t, self.background)
         file = self.images[t]
         read = read_image if file == self.path else read_frame

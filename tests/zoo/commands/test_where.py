@@ -7,7 +7,10 @@ import pytest
 
 from tests.support.command_checks import inside
 from tests.support.paths import ROOT
+from zoo.catalog.index import is_known
+from zoo.cli.app import _parsed
 from zoo.commands.where import CodeCitation, find_citations
+from zoo.reports.paper_tables import paper_tables
 
 PAPERS = (
     "keypointgan|factorized|fomm|lee|imm|lorenz|monkeynet|lmdis"
@@ -47,6 +50,22 @@ def test_a_place_of_the_paper_leads_to_its_code(where, place, file, definition):
     assert result.returncode == 0
     lines = [line for line in result.stdout.splitlines() if f" {file}:" in line]
     assert any(code_at(line).startswith(definition) for line in lines), result.stdout
+
+
+def test_each_figure_and_table_of_the_three_papers_has_a_command(where):
+    # as the papers number them
+    counts = {"factorized": (11, 3), "keypointgan": (21, 6), "lee": (3, 1)}
+    for paper, (figures, tables) in counts.items():
+        found = re.findall(r"(?m)^(\w+) (\d+) +keypoint-zoo (.*)  #", where(paper).stdout)
+        places = [("fig", n + 1) for n in range(figures)] + [
+            ("table", n + 1) for n in range(tables)
+        ]
+        assert [(kind, int(number)) for kind, number, _ in found] == places
+        for *_, line in found:
+            options = _parsed(line.split())
+            for name in options.get("configs") or [options.get("ref") or options.get("config")]:
+                assert not name or is_known(name.removeprefix("work_dirs/").replace("_", "-")), line
+            assert not options.get("table") or paper_tables(options["table"], {})
 
 
 def test_a_section_includes_its_subsections_and_nothing_else(where):

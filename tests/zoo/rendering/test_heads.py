@@ -24,7 +24,7 @@ from tests.support.frames import iter_frames
 from tests.support.tiny.component_arguments import HEADS, MASK_BLEND, RECONSTRUCTION
 from tests.support.tiny.warping import make_rigid, warping_node, write_run
 from zoo.cli import main
-from zoo.rendering.edit_pose import Editor, write_edit
+from zoo.rendering.edit_pose import Editor
 
 SPLINE = dict(type="motions/landmark_spline")
 WARPING = warping_node() | {"working_size": 32}
@@ -107,23 +107,23 @@ def run(line):
 
 @pytest.mark.parametrize("kind", ["spline", "warped"])
 def test_an_edit_moves_the_head_and_leaves_the_rest(kind, searched):
-    editor, picture = Editor(make(kind), ["one.png"]), read_image("one.png")
-    np.testing.assert_array_equal(editor.draw(0), picture)
-    write_edit(editor, "one.png", {0: (3, -4), 1: (3, -4)}, "out.png", "render")
-    edited = read_image("out.png")
+    picture = read_image("one.png")
+    np.testing.assert_array_equal(zoo.edit(model := make(kind), picture), picture)
+    searched.clear()
+    edited = zoo.edit(model, "one.png", {0: (3, -4), 1: (3, -4)})
     assert eyes(edited) == [55, 46, 71, 46]
     np.testing.assert_array_equal(edited[:, 115:], picture[:, 115:])
     assert len(searched) == 1
 
 
 def test_the_start_of_names_moves_a_group():
-    editor = Editor(make("spline"), ["one.png"])
-    editor.model.keypoints["names"] = ["left_eye_1", "left_eyebrow_1"]
+    model = zoo.load(make("spline"))
+    model.keypoints["names"] = ["left_eye_1", "left_eyebrow_1"]
     for name, expected in (("left", [52, 55, 68, 55]), ("left_eye", [52, 55, 68, 50])):
-        write_edit(editor, "one.png", {name: (0, 5)}, "out.png", "render")
+        zoo.edit(model, "one.png", {name: (0, 5)}, "out.png")
         assert eyes(read_image("out.png")) == expected
     with pytest.raises(ValueError, match=r"Give one of left_eye, left_eyebrow\.$"):
-        write_edit(editor, "one.png", {"ear": (0, 5)}, "out.png", "render")
+        zoo.edit(model, "one.png", {"ear": (0, 5)})
 
 
 def test_the_largest_head_is_taken_unless_a_box_chooses():
