@@ -90,7 +90,7 @@ KEYPOINTGAN_DESIGN = (
 )
 FINDER_FAILURES = (
     "Heads that are tilted by more than about 40 degrees, seen from behind, or narrower than a "
-    "twentieth of the picture's longer side. It gives no points for these."
+    "twentieth of the picture's longer side. These get no points, or wrong ones."
 )
 
 ENTRIES = {
