@@ -8,6 +8,7 @@ import pytest
 import torch
 
 import zoo
+from components.data.synthetic.face_drawing import draw_face
 from components.rendering.animation import as_renders
 from components.rendering.methods import find_layer_names
 from tests.support.cases import sweep
@@ -88,6 +89,40 @@ def judge_portrait(model, gallery):
     ]
     assert np.abs(result[0].astype(int) - picture[0]).mean() < 3
     return {"render": abs(1 - motions[1] / motions[0])}
+
+
+@pytest.fixture
+def drawn(monkeypatch):
+    """Return a face and a cat of 200 pixels, whose generators state where their parts are."""
+    monkeypatch.syspath_prepend(str(ROOT / "tools/zoo"))
+    cat = runpy.run_path(str(ROOT / "tools/zoo/drawn_cat.py"))["draw_cat"](0, 200, 0.0)
+    return draw_face(200), cat
+
+
+@pytest.mark.slow
+def test_a_cat_is_found_beside_a_face_and_nothing_in_an_empty_picture(drawn):
+    model = zoo.load("keypointgan-cats")
+    [[found]] = zoo.predict(model, np.hstack(drawn)).xy
+    eyes_and_tips = [(281, 102), (319, 102), (250, 38), (350, 38)]
+    np.testing.assert_allclose(found[[0, 1, 4, 7]], eyes_and_tips, atol=8)
+    assert not np.isfinite(zoo.predict(model, np.full((200, 300, 3), 128, np.uint8)).xy).any()
+
+
+@pytest.mark.slow
+def test_an_edit_opens_a_mouth_where_the_drawing_would(drawn):
+    closed, opened = draw_face(200, mouth=0.0), draw_face(200, mouth=1.0)
+    moves = {"lower_lip": (0, 8), "chin": (0, 5)}
+    edited = zoo.edit("keypointgan-faces", np.hstack((closed, drawn[1])), moves)
+    np.testing.assert_array_equal(edited[:, 220:], drawn[1][:, 20:])
+    inside = closed.sum(axis=2, dtype=int) - opened.sum(axis=2, dtype=int) > 200
+    assert edited[:, :200][inside].mean() < 0.75 * closed[inside].mean()
+
+
+@pytest.mark.exhaustive
+def test_the_mask_of_a_face_holds_its_mouth_and_not_the_wall(drawn):
+    face, mask = drawn[0], zoo.layers("factorized-faces", drawn[0])["mask"]
+    assert mask[(face != draw_face(200, mouth=0.5)).any(axis=2)].mean() > 200
+    assert mask[(face == face[0, 0]).all(axis=2)].mean() < 15
 
 
 @pytest.mark.filterwarnings("ignore::registry.findings.KeypointZooWarning")

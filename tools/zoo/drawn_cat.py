@@ -9,13 +9,14 @@ from registry.type_aliases import Array
 
 SIDE = 512  # at which it is drawn; its coordinates go from -1 to 1
 COATS = ((200, 140, 80), (135, 132, 128), (150, 120, 90))
+WALL = (185, 200, 205)
 PINK, DARK, WHITE = (215, 150, 145), (35, 28, 25), (240, 235, 225)
 
 
 def draw_cat(number: int, size: int, phase: float) -> Array:
     """Return a cat (size, size, 3) uint8 RGB that sways and twitches an ear, once per phase 1."""
     rng, coat = np.random.default_rng(number), np.array(COATS[number % len(COATS)], float)
-    image = np.full((SIDE, SIDE, 3), (185, 200, 205), np.uint8)
+    image = np.full((SIDE, SIDE, 3), WALL, np.uint8)
 
     def pixels(*points: tuple[float, float]) -> Array:
         return np.rint((np.array(points) + 1) * SIDE / 2).astype(np.int32)
@@ -38,16 +39,26 @@ def draw_cat(number: int, size: int, phase: float) -> Array:
     ellipse(coat, 0, 0.05, 0.47, 0.4)
     for x in (-0.12, -0.04, 0.04, 0.12):
         line(0.55 * coat, 7, (1.2 * x, -0.32), (0.7 * x, -0.1))
+    ellipse(0.9 * np.array(WHITE), 0, 0.38, 0.1, 0.06)
     for side in (-1, 1):
+        ellipse(0.3 * coat + 0.65 * np.array(WHITE), side * 0.19, 0.03, 0.125, 0.11)
+        line(0.4 * coat, 9, (side * 0.1, 0.04), (side * 0.06, 0.17))
         ellipse(WHITE, side * 0.075, 0.29, 0.11, 0.09)
         for colour, a, b in ((DARK, 0.1, 0.08), ((170, 180, 70), 0.085, 0.068), (DARK, 0.03, 0.06)):
             ellipse(colour, side * 0.19, 0.02, a, b)
-        line(DARK, 2, (0, 0.24), (0, 0.3), (side * 0.08, 0.34))
+        ellipse(WHITE, side * 0.19 - 0.025, -0.005, 0.012, 0.012)
+        line(DARK, 3, (0, 0.24), (0, 0.3), (side * 0.08, 0.34))
         for y in (0.12, 0.2):
             line(0.55 * coat, 6, (side * 0.3, y - 0.04), (side * 0.44, y))
     cv2.fillConvexPoly(image, pixels((-0.055, 0.19), (0.055, 0.19), (0, 0.255)), PINK, cv2.LINE_AA)
-    fur = cv2.GaussianBlur(rng.normal(0, 0.25, (SIDE, SIDE)), (0, 0), sigmaX=1, sigmaY=2.5)
-    image[:] = (cv2.GaussianBlur(image, (0, 0), 2) * (1 + fur[..., None])).clip(0, 255)
+    body = (image != WALL).any(axis=2).astype(np.float32)
+    # Hairs point away from the nose, and the light falls off from there.
+    hairs = cv2.GaussianBlur(rng.normal(0, 1, (1440, SIDE)), (0, 0), sigmaX=6, sigmaY=1.5)
+    nose, flags = pixels((0, 0.2))[0].tolist(), cv2.WARP_INVERSE_MAP | cv2.INTER_LINEAR
+    fur = cv2.warpPolar(hairs / hairs.std(), (SIDE, SIDE), nose, SIDE, flags)
+    distance = np.hypot(*(np.mgrid[:SIDE, :SIDE].T - nose).T) / SIDE
+    light = 1 + body * (0.12 * fur + 0.15 - distance)
+    image[:] = (cv2.GaussianBlur(image, (0, 0), 2.5) * light[..., None]).clip(0, 255)
     for side in (-1, 1):
         for y in (0.24, 0.33, 0.42):
             line(WHITE, 1, (side * 0.12, 0.28), (side * 0.62, y))
