@@ -16,6 +16,10 @@ from components.rendering.heads.painting import Crop
 from registry.contract import Outputs, need
 from registry.roles import PIPELINES
 
+# Of a landmark, in a crop that is 2 wide. A predictor draws a head that is unlike those of its
+# training towards them, and a warp that followed further would melt the face.
+MAX_TRAVEL = 0.1
+
 
 @PIPELINES.register_module("pipelines/head_forecast")
 class HeadForecast(Heads):
@@ -62,7 +66,7 @@ class HeadForecast(Heads):
         """Yield the pictures that follow one clip, whose last frame is also given at any size.
 
         The head's crop in that frame serves for all. ``where`` and ``box`` are as in
-        ``find_subject``.
+        ``find_subject``. While the prediction is far from the last frame, the head stands still.
 
         Shapes:
             (1, T, 3, h, w), steps, (1, 3, H, W) -> steps of Outputs with render (1, 3, H, W),
@@ -78,6 +82,9 @@ class HeadForecast(Heads):
         clip = [*(resize(frame[None], last.shape[-2:]) for frame in frames[0, :-1]), last]
         seen = torch.stack([crops.cut(frame, found, size) for frame in clip], dim=1)
         window = crops.to_window(found, last)
+        start, drawn = self.find_landmarks(seen[:, -1]).xy, None
         for outputs in self.image_pipeline.iter_predictions(seen, steps, crop.image, condition):
-            pose = crops.to_picture(outputs.landmarks, window)
-            yield replace(crop.paste(outputs), landmarks=pose, extra={"window": window[None]})
+            if drawn is None or (outputs.landmarks.xy - start).norm(dim=-1).max() <= MAX_TRAVEL:
+                pose = crops.to_picture(outputs.landmarks, window)
+                drawn = replace(crop.paste(outputs), landmarks=pose, extra={"window": window[None]})
+            yield drawn

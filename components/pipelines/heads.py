@@ -32,7 +32,10 @@ from registry.protocols import (
 from registry.roles import PIPELINES
 from registry.thresholds import PredictThresholds
 
-NO_HEAD = "no {noun} is found in {where}. Give a picture of one that looks roughly ahead."
+NO_HEAD = (
+    "no {noun} is found in {where}. It must be upright and look roughly ahead. If it is small or "
+    "touches another, crop the picture around it."
+)
 
 
 @PIPELINES.register_module("pipelines/heads")

@@ -17,7 +17,7 @@ from registry.type_aliases import Array
 
 MIN_MEMORY_FRAMES = 10
 MOMENT_S, MIN_MOMENT_FRAMES = 0.5, 3
-REUSED = "may be another animal"
+REUSED = "may be another individual"
 MAX_COASTING_FRAMES = 4  # for which a lost animal is expected to keep its velocity
 VELOCITY_GAIN = 0.5  # the share of the newest step
 GAP_COST = 0.1  # per such frame; a link that costs 1 or more is not made

@@ -19,6 +19,7 @@ if TYPE_CHECKING:  # preparing data needs no torch
 
 UNSURE_SCORE = 0.3  # a point with a lower score is drawn as unsure
 PART_OPACITY = 0.75  # at the peak of a part's map
+MAX_NAMES = 24  # of landmarks; more would hide the picture
 RING_MARGIN = 24  # sixteenths of a pixel by which a ring is wider than a dot, so that it is hollow
 
 

@@ -103,7 +103,8 @@ ENTRIES = {
         split="Its points are learned from 2,000 faces of FairFace, which its authors had aligned "
         "by a detector, and from 6,000 poses. Its settings, and five numbers that fit the poses to "
         "iBUG's way of labelling, were chosen on LFPW's labelled training faces. The table under "
-        "Results scores 64 common test faces of 300-W, in crops that their true points have placed.",
+        "Results scores 64 common test faces of 300-W, in crops that their true points have "
+        "placed.",
         failures=(
             FINDER_FAILURES,
             "Profiles and hidden parts, which get points all the same.",

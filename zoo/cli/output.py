@@ -68,7 +68,7 @@ SHARED_ARGUMENTS: dict[str, dict[str, Any]] = {
         "type": int,
         "nargs": 4,
         "metavar": ("LEFT", "TOP", "WIDTH", "HEIGHT"),
-        "help": "work on this part of the image, in pixels, and keep the rest",
+        "help": "work on this part of the image, in pixels; with a model of heads, choose a head",
     },
     "--layer": {
         "choices": ("render", "mask", "foreground", "background"),

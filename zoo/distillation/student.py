@@ -7,6 +7,7 @@ from typing import Any
 
 import cv2
 import numpy as np
+import torch
 
 from components.data.formats.csv_tables import write_csv
 from components.data.formats.labels import make_labels
@@ -26,6 +27,8 @@ from components.data.tracking.students.following import Observer
 from components.data.tracking.students.rounds import TRAINED_PARTS
 from components.data.tracking.subjects.find import STUDENT_FINDER, TRACKED_FINDER
 from components.data.tracking.subjects.selection import add_learned
+from components.pipelines.heads import Heads
+from components.rendering.heads.crops import find_heads, to_box
 from registry.config.loader import load_config
 from registry.errors import ConfigError
 from registry.findings import Finding
@@ -133,11 +136,28 @@ def prepare_data(model: Model, data: Path, out: Path, subject: str | None) -> No
 def _choose_subject(model: Model, data: Path, subject: str | None) -> str | None:
     """Return what the finder is told: the user's word, or else what the teacher knows."""
     assert model.preprocess is not None
+    if subject is None and isinstance(model, Heads) and data.is_file():
+        return _locate_head(model, VideoReader(data))
     if subject is None and is_student(model) and data.is_file():
         subject = _locate_subject(model, VideoReader(data))
     if noun_of(model) is PERSON and not model.preprocess.subject:
         return add_learned(subject, ["person"], "")
     return model.preprocess.choose_subject(subject)
+
+
+def _locate_head(model: Heads, video: VideoReader) -> str | None:
+    """Return the box of the largest head in the first of a few frames that shows any."""
+    length = len(video)
+    numbers = sorted({length * i // NUM_SOUGHT_FRAMES for i in range(NUM_SOUGHT_FRAMES)})
+    for number, frame in zip(numbers, video.pick(numbers)):
+        [heads] = find_heads(
+            model.instance_detector, torch.tensor(frame).movedim(-1, 0)[None] / 255
+        )
+        if len(heads):
+            corner = np.maximum(box := to_box(heads[0]), 0)[:2]
+            sides = np.minimum(np.add(box[:2], box[2:]), frame.shape[1::-1]) - corner
+            return f"{','.join(map(str, (*corner, *sides)))}@{number}"
+    return None
 
 
 def _locate_subject(model: Model, video: VideoReader) -> str | None:

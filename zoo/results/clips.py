@@ -19,7 +19,7 @@ from components.data.media.video_writer import (
     write_video,
 )
 from components.visualization.images import write_png
-from components.visualization.landmarks import UNSURE_SCORE, draw_landmarks, write_names
+from components.visualization.landmarks import MAX_NAMES, UNSURE_SCORE, draw_landmarks, write_names
 from registry.io.folders import CLIP, check_output
 from registry.runtime.progress import track_progress
 from registry.type_aliases import Array
@@ -134,8 +134,9 @@ def draw_tracks(
 ) -> Array:
     """Return frame ``t`` with landmarks, limbs, trails, zones, and the regions with their names.
 
-    A single individual's landmarks are labelled with their names, and several individuals with
-    their own names or numbers. Points with a low score are rings, without limbs or trails.
+    A single individual's landmarks are labelled with their names unless they are many, and several
+    individuals with their own names or numbers. Points with a low score are rings, without limbs
+    or trails.
 
     Args:
         image: (H, W, 3) uint8 RGB; it is not changed.
@@ -159,9 +160,8 @@ def draw_tracks(
         write_names(image, [(region.name, [x + 4, y + inset]) for region, (x, y) in named])
     for index in range(num_individuals):
         name = tracks.individuals[index] if tracks.individuals else str(index + 1)
-        labels = (
-            tracks.names if num_individuals == 1 else [f"#{name}" if name.isdecimal() else name]
-        )
+        own = tracks.names if len(tracks.names) <= MAX_NAMES else ()
+        labels = own if num_individuals == 1 else [f"#{name}" if name.isdecimal() else name]
         draw_landmarks(
             image,
             tracks.xy[t, index],

@@ -11,7 +11,7 @@ from typing import Any
 import numpy as np
 from matplotlib.figure import Figure
 
-from components.visualization.landmarks import UNSURE_SCORE, make_palette
+from components.visualization.landmarks import MAX_NAMES, UNSURE_SCORE, make_palette
 from registry.errors import did_you_mean
 from zoo.results.masks import is_outdated
 from zoo.results.source_frames import TracksLike, has_source, iter_images, open_source
@@ -19,7 +19,6 @@ from zoo.results.source_frames import TracksLike, has_source, iter_images, open_
 MASK_COLOUR = (30, 150, 255, 90)  # RGBA
 LIMB_COLOUR = "0.85"
 MARKER_AREA = 18  # square points
-MAX_NAMES = 24  # more would hide the picture
 NAMES_PER_COLUMN = 12
 NUMBERED = re.compile(r"(kp|fg)?\d+")  # the name of a discovered landmark
 PREVIEW_FRAMES = 3

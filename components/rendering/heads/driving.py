@@ -10,7 +10,7 @@ from components.rendering.heads.following import HeadFollower
 from components.rendering.heads.painting import limit_change
 from components.rendering.relative_motion import relative_motion
 from registry.contract import Landmarks
-from registry.findings import Finding, warn
+from registry.findings import Finding, find_user_stacklevel, warn
 
 MAX_SHIFT, MAX_GROWTH = 0.15, 0.1  # of the drawn head, in a crop that is 2 wide and as a logarithm
 LOST = "the head is not found in some frames of the clip, and the result stands still there."
@@ -51,7 +51,7 @@ class HeadDriver:
                 self._placed = self._place(pose)
             elif not self._has_warned:
                 self._has_warned = True
-                warn(Finding("lost_head", LOST), stacklevel=3)
+                warn(Finding("lost_head", LOST), stacklevel=find_user_stacklevel())
             poses.append(self._placed)
         joined: Landmarks = crops.concatenate(poses)
         return joined

@@ -10,6 +10,7 @@ from components.rendering.heads import crops
 from registry.contract import Landmarks
 from registry.protocols import InstanceDetector
 
+MIN_ROOM = 0.2  # of its side, from a crop's middle to the frame's edge; less cuts off the face
 SLACK = 0.1  # of its side; the crop stays still while the detector's differs by less
 
 
@@ -37,7 +38,8 @@ class HeadFollower:
 
     @torch.no_grad()
     def __call__(self, frames: Tensor) -> list[Landmarks | None]:
-        boxes = [self._follow(heads.double()) for heads in crops.find_heads(self._detector, frames)]
+        found = crops.find_heads(self._detector, frames)
+        boxes = [self._follow(_select_whole(heads.double(), frames)) for heads in found]
         seen = [(frame, box) for frame, box in zip(frames, boxes) if box]
         poses = iter(self._look(*zip(*seen)) if seen else ())
         return [next(poses) if box else None for box in boxes]
@@ -66,3 +68,9 @@ class HeadFollower:
         """Keep the last place of each other head, since a detector may miss it for a while."""
         is_seen = (torch.cdist(others, self._others) < self._others[:, 2]).any(dim=0)
         self._others = torch.cat((others, self._others[~is_seen]))
+
+
+def _select_whole(heads: Tensor, frames: Tensor) -> Tensor:
+    """Return those heads (N, 3) that are not leaving frames (..., H, W)."""
+    room = torch.minimum(heads[:, :2], heads.new_tensor(frames.shape[:-3:-1]) - heads[:, :2])
+    return heads[room.amin(dim=1) >= MIN_ROOM * heads[:, 2]]

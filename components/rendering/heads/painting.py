@@ -96,7 +96,7 @@ class Crop:
             layers = Layers(
                 foreground=_paste(black, self._fit(layers.foreground), self._box),
                 background=blend(layers.background),
-                mask=None if mask is None else _paste(black[:, :1], rim * mask, self._box),
+                mask=None if mask is None else _paste(black[:, :1], opacity * mask, self._box),
             )
         return replace(outputs, render=blend(render), layers=layers)
 

@@ -174,6 +174,12 @@ def test_a_head_is_found_again_after_a_cut_though_another_was_seen():
     ]
 
 
+def test_a_head_that_leaves_the_frame_is_not_read():
+    follow = zoo.load(make("spline")).follower()
+    whole, cut_off = follow(tensor(scene((60, 90, 20)), scene((60, 125, 20))))
+    assert (whole is None, cut_off is None) == (False, True)
+
+
 @pytest.mark.slow
 def test_the_reference_frame_has_the_head_that_was_followed_there():
     # The two change places, and the other one becomes the larger.
@@ -226,9 +232,10 @@ def test_one_picture_is_forecast_at_its_size(monkeypatch, capsys):
         return states + torch.arange(1, steps + 1)[:, None, None] * torch.tensor((0, 2 / 30))
 
     monkeypatch.setattr(Gru, "forward", sink)
-    line = f"forecast {make('warped')} one.png --frames 2 --no-border --out out.gif"
+    monkeypatch.setattr("components.pipelines.head_forecast.MAX_TRAVEL", 0.15)
+    line = f"forecast {make('warped')} one.png --frames 3 --no-border --out out.gif"
     assert run(line) == 0
-    for frame, y in zip(iter_frames("out.gif"), (50, 52, 54), strict=True):
+    for frame, y in zip(iter_frames("out.gif"), (50, 52, 54, 54), strict=True):
         assert eyes(frame) == [52, y, 68, y]
     assert run(f"{line} --box 150 0 40 40") != 0
     assert "no cat is found in the box of 'one.png'." in capsys.readouterr().err
