@@ -15,7 +15,7 @@ scenes = "data/fairface/scenes/instances.json"
 
 model = dict(
     type="pipelines/instance_detection",
-    detector=_base_.head_finder,
+    detector=dict(**_base_.head_finder, noun="face"),
 )
 losses = dict(centers=dict(type="losses/center_focal", deviation=0.12, side_weight=0.5))
 data = dict(

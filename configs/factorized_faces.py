@@ -13,7 +13,7 @@ model = dict(
     type="pipelines/heads",
     image_pipeline=_base_.model,
     image_size=_base_.image_size,
-    instance_detector=dict(_base_.head_finder, margin=1.125),
+    instance_detector=dict(**_base_.head_finder, noun="face", margin=1.125),
     predict_thresholds=dict(min_expected_score=0.5),  # below it, the finder has seen no head
 )
 losses = dict(_delete_=True)

@@ -18,7 +18,7 @@ model = dict(
     encoder=dict(type="encoders/pretrained", layers=(9,), input_size=336),
     flow=dict(type="motions/dis_flow"),
     compositor=dict(type="compositors/inpaint"),
-    head_finder=_base_.head_finder,
+    head_finder=dict(**_base_.head_finder, noun="face"),
 )
 train = dict(init=dict(head_finder="keypointgan-faces:instance_detector"))
 del _base_.head_finder

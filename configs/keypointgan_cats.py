@@ -15,7 +15,7 @@ model = dict(
     image_size=_base_.image_size,
     motion=dict(type="motions/landmark_spline"),
     tta_flip_pairs=_base_.data.prior.flip_pairs,
-    instance_detector=dict(_base_.head_finder, noun="cat", margin=1.25),
+    instance_detector=dict(**_base_.head_finder, noun="cat", margin=1.25),
     predict_thresholds=dict(min_expected_score=0.5),  # below it, the finder has seen no head
 )
 losses = dict(_delete_=True)

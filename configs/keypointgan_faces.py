@@ -17,12 +17,12 @@ model = dict(
     image_size=_base_.image_size,
     motion=dict(type="motions/landmark_spline", openings=((60, 61, 62, 63, 64, 65, 66, 67),)),
     tta_flip_pairs=(
-        *((j, 16 - j) for j in range(8)),  # jaw
-        *((j, 43 - j) for j in range(17, 22)),  # eyebrows
+        *((0, 16), (1, 15), (2, 14), (3, 13), (4, 12), (5, 11), (6, 10), (7, 9)),  # jaw
+        *((17, 26), (18, 25), (19, 24), (20, 23), (21, 22)),  # eyebrows
         *((31, 35), (32, 34), (36, 45), (37, 44), (38, 43), (39, 42), (40, 47), (41, 46)),
         *((48, 54), (49, 53), (50, 52), (59, 55), (58, 56), (60, 64), (61, 63), (67, 65)),
     ),
-    instance_detector=dict(_base_.head_finder, margin=1.25),
+    instance_detector=dict(**_base_.head_finder, noun="face", margin=1.25),
     predict_thresholds=dict(min_expected_score=0.5),  # below it, the finder has seen no head
 )
 losses = dict(_delete_=True)

@@ -111,13 +111,13 @@ class HeadFinder(nn.Module):
                 heads, num_failures = np.vstack((heads, (*square, score))), 0
             else:
                 rejected, num_failures = np.vstack((rejected, square)), num_failures + 1
-        heads = heads[np.argsort(-heads[:, 3], kind="stable")]
-        return Detections(heads[:, :2], self.margin * heads[:, 2], heads[:, 3])
+        found: Array = heads[np.argsort(-heads[:, 3], kind="stable")].astype(np.float32)
+        return Detections(found[:, :2], self.margin * found[:, 2], found[:, 3])
 
     def _propose(self, frame: Array) -> Array:
         """Return squares (N, 3), each x, y and side in pixels, the surest first."""
         size = np.array(frame.shape[1::-1])
-        scale, image, rows = min(self.max_side / size.max(), MAX_ZOOM_IN), frame, []
+        scale, image, rows = min(self.max_side / size.max(), MAX_ZOOM_IN), frame, list[Array]()
         while not rows or scale * size.min() >= self._side / 2:
             level_size = np.maximum(np.rint(scale * size), 1).astype(int)
             image = resize_by_halving(image, *level_size.tolist())

@@ -4,7 +4,6 @@ head_side = 48.0  # in pixels; the size of the heads that its small network know
 
 head_finder = dict(
     type="detectors/heads",
-    noun="face",
     proposer=dict(
         type="detectors/centernet",
         encoder=dict(

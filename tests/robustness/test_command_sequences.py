@@ -187,7 +187,7 @@ class Proofreading:
 @pytest.mark.parametrize("seed", range(2))
 def test_proofreading(seed, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("zoo.inference.predict.load", lambda *_, **__: make_model())
+    monkeypatch.setattr("zoo.models.load.load", lambda *_, **__: make_model())
     rng = random.Random(seed)
     user = Proofreading(rng)
     steps = [user.swap, user.predict] * 4 + [user.kill_predict] * 2

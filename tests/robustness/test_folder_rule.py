@@ -18,6 +18,7 @@ import numpy as np
 import pytest
 import torch
 
+import zoo
 from components.data.media.video_writer import write_video
 from components.visualization.images import write_png
 from registry.errors import ConfigError, MissingWeightsError
@@ -208,9 +209,10 @@ def run(place, monkeypatch):
     monkeypatch.chdir(place)
     replace_folder("in", "in0")
     replace_folder("out")
-    load = predict.load
+    load = zoo.load
     monkeypatch.setattr(
-        predict, "load", lambda ref, **to: make_model() if ref == "colours" else load(ref, **to)
+        "zoo.models.load.load",
+        lambda ref, **to: make_model() if ref == "colours" else load(ref, **to),
     )
     monkeypatch.setattr("zoo.training.process_pool.worker_environments", lambda: [{}])
 

@@ -91,12 +91,12 @@ def _format_configs() -> Iterator[str]:
 
 def _format_models(entries: Sequence[Entry]) -> Iterator[str]:
     """Yield the recommended models with their commands, and the weights that the user has added."""
-    rows = []
     models = list(filter(overview.is_tested_elsewhere, entries))
-    for entry in models:
-        rows += [(entry.name, entry.subject or entry.summary), ("", overview.run_command(entry))]
-    yield "Trained models for your recordings:"
-    yield from _format_pairs(rows)
+    commands = [overview.run_command(each).replace(each.name, "NAME") for each in models]
+    for command in sorted(set(commands), reverse=True):
+        yield f"Trained models, as in `{command}`:" if command else "Further trained models:"
+        group = (each for each, own in zip(models, commands) if own == command)
+        yield from _format_pairs((each.name, each.subject or each.summary) for each in group)
     added = [
         (entry.name, entry.origin or entry.summary)
         for entry in entries

@@ -295,7 +295,7 @@ def test_a_forecast_of_points_keeps_the_shapes_of_its_last_frame():
     model = registry.build(load_config("forecast_puppets", options)["model"]).eval()
     images = torch.rand(2, 3, 64, 64, generator=torch.Generator().manual_seed(0))
     [drawn] = model._iter_renders(images[:, None], model.read(images[:, None]))
-    assert torch.equal(drawn, model.image_pipeline.reconstruct(images, images))
+    assert torch.equal(drawn.render, model.image_pipeline.reconstruct(images, images))
 
 
 def test_a_stochastic_predictor_also_predicts_beyond_its_context():

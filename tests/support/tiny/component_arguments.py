@@ -262,6 +262,7 @@ EXAMPLES = {
     "losses/foreground_mask": {},
     "losses/frame_difference": dict(threshold=0.7),  # random images differ almost everywhere
     "losses/landmark_templates": dict(num_landmarks=4, name="test_resnet", weights="random"),
+    "losses/mask_area": {},
     "losses/mask_likelihood": dict(landmarks=(0, 2)),
     "losses/landmark_features": dict(weights="random", width=4, taps=("conv1_1", "conv2_1")),
     "losses/layers": {},
@@ -274,6 +275,7 @@ EXAMPLES = {
     "losses/pixel": dict(output_key="deformed"),
     "losses/prior_centre": {},
     "losses/prior_cycle": {},
+    "losses/prior_mean": {},
     "losses/prior_points": {},
     "losses/redraw": {},
     "losses/regions": {},

@@ -373,12 +373,13 @@ def test_numbers_of_papers_by_hand():
 def test_bundled_rows_say_their_licence():
     bundled = {name: row for name, row in OURS.items() if "package" in row}
     assert {name: (row["package"], row["license"]) for name, row in bundled.items()} == {
-        name: (f"bundled/{name}", "apache-2.0") for name in bundled
+        name: (f"bundled/{name}", "cc-by-sa-4.0" if "cats" in name else "apache-2.0")
+        for name in bundled
     }
     for entry in index.all_entries().values():
         there = (ROOT / "zoo/bundled" / entry.name / "manifest.json").is_file()
         assert entry.weights == ("bundled" if there else "none")
-        assert entry.license == ("apache-2.0" if there else None)
+        assert entry.license == (bundled[entry.name]["license"] if there else None)
         assert entry.folder == (ROOT / "zoo/bundled" / entry.name if there else None)
 
 

@@ -68,10 +68,11 @@ def test_the_overview_fits_a_screen_and_says_what_to_use(capsys):
         "factorized-people",
         "forecast-people",
         "keypointgan-upper-body",
+        *("keypointgan-faces", "keypointgan-cats", "factorized-faces", "fomm-faces-flow"),
     }
     assert lines[0].startswith("Trained models")
-    assert all("draws" in line.lower() for line in lines[1 : 2 * len(shown) : 2])
-    assert "keypoint-zoo animate flow-portraits photo.jpg clip.mp4" in text
+    [animating] = [part for part in text.split("Trained models") if " flow-portraits " in part]
+    assert "keypoint-zoo animate NAME photo.jpg clip.mp4" in animating
     assert "Methods: keypointgan, factorized, fomm, " in text
 
 

@@ -28,10 +28,11 @@ def test_every_entry_of_a_named_dataset_has_a_subject():
 
 
 def test_pretrained_leaves_out_entries_without_weights(capsys):
-    assert zoo.names("faces", pretrained=True) == ["flow-portraits"]
+    expected = ["factorized-faces", "flow-portraits", "fomm-faces-flow", "keypointgan-faces"]
+    assert zoo.names("faces", pretrained=True) == expected
     assert main(["list", "--subject", "faces", "--pretrained"]) == 0
-    _, row = capsys.readouterr().out.splitlines()
-    assert row.startswith("flow-portraits")
+    _, *rows = capsys.readouterr().out.splitlines()
+    assert [row.split()[0] for row in rows] == expected
 
 
 def test_an_unknown_subject_names_the_known_ones():

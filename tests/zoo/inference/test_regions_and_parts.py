@@ -66,7 +66,7 @@ def predict(tmp_path, monkeypatch):
     """Run the command into the folder `out`, beside `clip.mp4` and `rig.yaml`."""
     monkeypatch.chdir(tmp_path)
     models = {"colours": make_model, "plain": without_detector}
-    monkeypatch.setattr("zoo.inference.predict.load", lambda ref, **_: models[ref]())
+    monkeypatch.setattr("zoo.models.load.load", lambda ref, **_: models[ref]())
     film("clip.mp4", truth())
     Path("rig.yaml").write_text(RIG)
     return lambda words, model="colours": main(["predict", model, *words.split(), "--out", "out"])

@@ -24,7 +24,7 @@ POSE = [(60, 40), (32, 40)]
 def predict(tmp_path, monkeypatch):
     """Run the command with a model that reads colours, into the folder `out`."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("zoo.inference.predict.load", lambda *_, **__: make_model())
+    monkeypatch.setattr("zoo.models.load.load", lambda *_, **__: make_model())
     return lambda *words: main(["predict", "colours", *words, "--out", "out", "--no-video"])
 
 

@@ -178,7 +178,7 @@ def test_a_swap_by_proofreading_anchors_the_tracks_of_another_model(
     crossing, tmp_path, monkeypatch
 ):
     clip, model = crossing[0], make_model()
-    monkeypatch.setattr(predict_module, "load", lambda *_, **__: model)
+    monkeypatch.setattr("zoo.models.load.load", lambda *_, **__: model)
 
     def predict():
         options = {"video": False, "num_individuals": 2}

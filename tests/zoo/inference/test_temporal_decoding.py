@@ -171,7 +171,7 @@ def test_min_score_applies_to_the_chosen_peak(model, folder):
 
 
 def test_decoding_resumes_inside_a_swap(model, folder, tmp_path, monkeypatch):
-    monkeypatch.setattr("zoo.inference.predict.load", lambda *_, **__: model)
+    monkeypatch.setattr("zoo.models.load.load", lambda *_, **__: model)
     monkeypatch.setattr("zoo.inference.search.is_thread_safe", lambda _: False)
 
     def run(out):
@@ -190,7 +190,7 @@ def test_decoding_resumes_inside_a_swap(model, folder, tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("is_changed", [False, True])
 def test_resuming_follows_the_content_of_a_video(model, folder, tmp_path, monkeypatch, is_changed):
-    monkeypatch.setattr("zoo.inference.predict.load", lambda *_, **__: model)
+    monkeypatch.setattr("zoo.models.load.load", lambda *_, **__: model)
     monkeypatch.setattr("zoo.inference.search.is_thread_safe", lambda _: False)
     video = shutil.copyfile(folder / "clip.avi", tmp_path / "clip.avi")
     os.utime(video, (1, 1))
@@ -212,7 +212,7 @@ def test_resuming_follows_the_content_of_a_video(model, folder, tmp_path, monkey
 def test_a_low_mean_score_is_said_once(
     model, folder, tmp_path, monkeypatch, capsys, least, flagged
 ):
-    monkeypatch.setattr("zoo.inference.predict.load", lambda *_, **__: model)
+    monkeypatch.setattr("zoo.models.load.load", lambda *_, **__: model)
     model.min_mean_score = least
     (result,) = predict_to_files(
         "tiny", [folder / "clip.avi"], tmp_path, min_score=0.9, video=False

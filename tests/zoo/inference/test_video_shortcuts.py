@@ -38,7 +38,7 @@ def clip(tmp_path_factory):
 
 @pytest.fixture
 def predict_to_files(clip, tmp_path, monkeypatch):
-    monkeypatch.setattr(predict_module, "load", lambda *_, **__: make_model(single=True))
+    monkeypatch.setattr("zoo.models.load.load", lambda *_, **__: make_model(single=True))
     return lambda **options: next(
         predict_module.predict_to_files("colours", [clip], tmp_path / "out", **options)
     )

@@ -5,6 +5,7 @@ import io
 from dataclasses import replace
 from functools import partial
 
+import numpy as np
 import pytest
 import torch
 from torch import nn
@@ -146,8 +147,7 @@ def test_a_users_pipeline_takes_images_and_batches():
     assert model(batch=Batch(driving=images)).landmarks.xy.tolist() == [[[0.5, 0.5]]]
     model(images).sum().backward()
     assert model.scale.grad == 0.5
-    with pytest.raises(TypeError, match=r"not with ndarray.*model\.preprocess"):
-        model(PUPPET)
+    assert model(np.full((4, 4, 3), 51, np.uint8))[0, 0].tolist() == pytest.approx([0.4, 0.4])
 
 
 @pytest.mark.slow

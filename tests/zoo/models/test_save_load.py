@@ -17,7 +17,7 @@ from registry.contract import Batch
 from tests.project.test_configs import small
 from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
-from tests.support.tiny.component_arguments import CENTERNET, ENSEMBLE
+from tests.support.tiny.component_arguments import CENTERNET, ENSEMBLE, EXAMPLES
 from tests.support.tiny.discovery import BACKBONE
 from zoo.errors import IntegrityError, PublishRefusedError, UnknownEntryError, WeightsMismatchError
 from zoo.fewshot.recipe import load_recipe
@@ -34,7 +34,7 @@ SMALL += ("zhang", "thewlis", "svg")
 SAVED = [f"{name}_puppets" for name in SMALL] + ["keypointgan_puppets_regressor", "ridge"]
 SAVED += ["discovery_frames", "distilled_frames", "ensemble", "named_features", "instance_detector"]
 SAVED += ["finetuning", "flow_portraits", "discovery_pose", "discovery_student"]
-SAVED += ["factorized_people", "forecast_people"]
+SAVED += ["factorized_people", "forecast_people", "heads", "head_forecast"]
 
 
 def config(name):
@@ -43,6 +43,12 @@ def config(name):
         sizes = {"num_landmarks": inner["num_landmarks"], "num_keypoints": 3}
         named = {"type": "pipelines/regression", "image_pipeline": inner["model"], **sizes}
         return {"model": named, "data": inner["data"], "train": inner["train"]}
+    if name in ("heads", "head_forecast"):  # with small parts
+        model = {"type": f"pipelines/{name}", **EXAMPLES[f"pipelines/{name}"]}
+        return {
+            **load_config("imm_puppets", {"image_size": 32}),
+            "model": json.loads(json.dumps(model)),
+        }
     if name == "ensemble":  # keypoint-zoo fit writes this one
         cfg = load_config("named_frames", {"image_size": 64, "num_landmarks": 3})
         model = {"type": "pipelines/ensemble", **ENSEMBLE}
@@ -83,7 +89,7 @@ def outputs(pipeline, size):
     """Return tensors that the pipeline computes from fixed images."""
     make = torch.Generator().manual_seed(3)
     if hasattr(pipeline, "forecast"):
-        frames = torch.rand(1, pipeline.context, 3, size, size, generator=make)
+        frames = torch.rand(1, pipeline.frames, 3, size, size, generator=make)
         return [pipeline.forecast(frames, 2), pipeline.predict(frames[:, 0]).landmarks.xy]
     if hasattr(pipeline, "infer"):
         source, driving = torch.rand(2, 2, 3, size, size, generator=make)
@@ -109,7 +115,8 @@ def test_a_package_rebuilds_the_trained_model_bit_for_bit(name, tmp_path):
     )
     again = load_module.load(folder)
     assert not again.training
-    for mine, reference in zip(outputs(again, 64), outputs(trained, 64)):
+    size = 32 if name.startswith("head") else 64
+    for mine, reference in zip(outputs(again, size), outputs(trained, size)):
         assert torch.equal(mine, reference)
     own = trained.state_dict()
     assert all(torch.equal(value, own[key]) for key, value in again.state_dict().items())

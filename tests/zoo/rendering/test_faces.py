@@ -1,6 +1,5 @@
 """``animate`` on drawn faces, which a plugin's face finder locates by their blue shirts."""
 
-import sys
 from functools import cache
 
 import cv2
@@ -20,7 +19,6 @@ from registry.contract import Landmarks
 from zoo.catalog.entry import Entry
 from zoo.cli import main
 from zoo.models.preprocess import Preprocess
-from zoo.rendering.animate import animate
 
 SIDE = 128
 SHIRT = (0, 0, 255)
@@ -92,10 +90,12 @@ def model(monkeypatch):
 def run(model, tmp_path, monkeypatch, capsys):
     """Return a function that runs the command, and returns its frames and what it has said."""
 
+    load_package = zoo.load
+
     def load(ref, device):
         if ref == "flow-portraits":
             return model
-        other = zoo.load(ref)
+        other = load_package(ref)
         other.entry = other.entry._replace(dataset="voxceleb1")
         return other
 
@@ -108,7 +108,7 @@ def run(model, tmp_path, monkeypatch, capsys):
         said = "".join(capsys.readouterr())
         return None if status else np.array(list(VideoReader("out.mp4")), int), said
 
-    monkeypatch.setattr(sys.modules[animate.__module__], "load", load)
+    monkeypatch.setattr("zoo.models.load.load", load)
     monkeypatch.chdir(tmp_path)
     (tmp_path / "clip").mkdir()
     return run
