@@ -10,3 +10,4 @@ _base_ = "face_finder.py"
 scenes = "data/oxford_cats/scenes/instances.json"
 
 model = dict(detector=dict(noun="cat"))
+data = dict(train=dict(annotations=scenes))

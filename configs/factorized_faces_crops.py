@@ -20,7 +20,10 @@ anchors = (
     *((-0.3, -0.58), (0.3, -0.58), (-0.5, 0.08), (0.5, 0.08), (0.0, 0.62)),
 )
 
-model = dict(encoder=dict(strength=8.0, final_strength=8.0))
+model = dict(
+    encoder=dict(anchors=anchors, strength=8.0, final_strength=8.0),
+    rasterizer=dict(image_size=image_size),
+)
 losses = dict(
     templates=dict(deviation=0.15),
     equivariance=dict(loss=dict(weight=10.0)),
@@ -35,6 +38,8 @@ data = dict(
         crop=(10, 10, 180, 180),
         pair="same",
     ),
+    fit=dict(root=root, image_size=image_size, face_box=face_box),
+    test=dict(root=root, image_size=image_size, face_box=face_box),
     val=dict(
         type="datasets/celeba",
         root=root,

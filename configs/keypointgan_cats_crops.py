@@ -17,9 +17,22 @@ eyes = (0, 1)
 edges = ((0, 1), (0, 2), (1, 2), (3, 4), (4, 5), (5, 6), (6, 7), (7, 8))
 
 model = dict(
-    bottleneck=dict(spread=2.0, modes=0),
-    rasterizer=dict(sigma=0.1),
-    prior=dict(critic=dict(noise=0.04)),
+    encoder=dict(num_landmarks=num_landmarks),
+    bottleneck=dict(num_landmarks=num_landmarks, spread=2.0, modes=0),
+    rasterizer=dict(edges=edges, sigma=0.1),
+    decoder=dict(num_landmarks=num_maps),
+    prior=dict(critic=dict(in_channels=2 * num_landmarks, noise=0.04)),
 )
-data = dict(prior=dict(edges=edges, flip_pairs=((0, 1), (3, 8), (4, 7), (5, 6)), mirror=True))
+data = dict(
+    train=dict(root=root + "/train"),
+    prior=dict(
+        source=root + "/poses.csv",
+        edges=edges,
+        flip_pairs=((0, 1), (3, 8), (4, 7), (5, 6)),
+        mirror=True,
+    ),
+    val=dict(root=root + "/val", annotations=root + "/val.csv"),
+    test=dict(root=root + "/test", annotations=root + "/test.csv"),
+)
 train = dict(iterations=1500, lr_factors=((0, 0.04), (100, 1.0), (450, 1.0), (1500, 0.01)))
+evaluate = dict(metrics=dict(direct=dict(eyes=eyes)))

@@ -32,7 +32,7 @@ NUM_COMMON = 4  # directions of the backgrounds that it leaves out
 
 
 @DETECTORS.register_module("detectors/heads")
-class HeadFinder(nn.Module):
+class Heads(nn.Module):
     """proposer on an image pyramid -> each proposal again, from close by -> its likeness to heads.
 
     The proposer knows only the few backgrounds of its training, so it also proposes other things.
@@ -112,7 +112,7 @@ class HeadFinder(nn.Module):
             else:
                 rejected, num_failures = np.vstack((rejected, square)), num_failures + 1
         found: Array = heads[np.argsort(-heads[:, 3], kind="stable")].astype(np.float32)
-        return Detections(found[:, :2], self.margin * found[:, 2], found[:, 3])
+        return Detections(found[:, :2], np.float32(self.margin) * found[:, 2], found[:, 3])
 
     def _propose(self, frame: Array) -> Array:
         """Return squares (N, 3), each x, y and side in pixels, the surest first."""

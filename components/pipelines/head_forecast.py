@@ -23,9 +23,14 @@ MAX_TRAVEL = 0.1
 
 @PIPELINES.register_module("pipelines/head_forecast")
 class HeadForecast(Heads):
-    """``pipelines/heads`` around a ``pipelines/forecast``; it has the arguments of the former.
+    """``pipelines/heads`` around a ``pipelines/forecast``.
 
     Like ``predict``, its ``forecast`` takes crops. ``iter_forecast`` takes whole pictures.
+
+    Args:
+        image_pipeline: trained and frozen; detects landmarks in square crops, and continues them.
+        instance_detector, image_size, motion, tta_flip_pairs: as for ``pipelines/heads``.
+        tracker, predict_thresholds, edges: as for ``pipelines/heads``.
 
     Source: lee sec 4.2
     Differs: the paper takes and draws only crops

@@ -9,7 +9,6 @@ import torch
 from torch import Tensor
 
 from components.base_pipeline import RenderingPipeline, predict_with_grad
-from components.bottlenecks.near_prior import NearPrior
 from components.ops.grid import at_least_float32
 from components.rendering.animation import Rendering, as_renders, find_poses
 from components.rendering.heads import crops
@@ -90,7 +89,7 @@ class Heads(RenderingPipeline):
                 "if it does not."
             )
         bottleneck = getattr(image_pipeline, "bottleneck", None)
-        if tta_flip_pairs is not None and not isinstance(bottleneck, NearPrior):
+        if tta_flip_pairs is not None and not hasattr(bottleneck, "centres"):
             raise ValueError("tta_flip_pairs needs bottlenecks/near_prior. Leave it out.")
         self.image_pipeline: Any = image_pipeline
         self.tta_flip_pairs = tta_flip_pairs

@@ -345,7 +345,7 @@ def _continue_zoom(drawn: Outputs, xy: Tensor, zoom: float, time: float) -> Outp
     if abs(zoom) < MIN_ZOOM:
         return Outputs(render=image, layers=layers, landmarks=Landmarks(xy=xy))
     scale = math.exp(zoom * ZOOM_DECAY * (1 - math.exp(-time / ZOOM_DECAY)))
-    grid = plane(*image.shape[-2:], like=image)[None] / scale
+    grid = plane(image.shape[-2], image.shape[-1], like=image)[None] / scale
     return Outputs(
         render=warp(image, grid, "reflection", mode="bicubic"),
         layers=layers and map_tensors(layers, lambda layer: warp(layer, grid, "reflection")),

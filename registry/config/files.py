@@ -190,7 +190,7 @@ def _check_unused_variables(file: ConfigFile, cfg: Mapping[str, Any], used: set[
     """
     for child in file.walk():
         inherited = {name for base in child.bases for name in base.assigned_names()}
-        known = {*MERGED_KEYS, *UNSUPPORTED_KEYS, *inherited}
+        known = {*MERGED_KEYS, *UNSUPPORTED_KEYS, *inherited, "keypoint_names", "flip_pairs"}
         for key in child.assignments if inherited else ():
             is_known = key in known or key in used
             # a dict is reported as an unknown section

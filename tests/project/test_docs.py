@@ -407,7 +407,7 @@ def taught_names():
 def returned_classes():
     functions = [getattr(each, name) for each in (zoo, registry) for name in each.__all__]
     returned = {read_signature(f).return_annotation for f in functions if inspect.isfunction(f)}
-    return {name.removesuffix(" | None") for name in returned}
+    return {name for each in returned for name in each.split(" | ")}
 
 
 def test_the_api_page_lists_all_that_is_public():

@@ -258,7 +258,7 @@ def _find_points(model: Model, images: Any) -> Tensor:
     is_single = isinstance(images, (str, Path))
     stack = None if isinstance(images, Tensor) else ImageStack([images] if is_single else images)
     if stack is not None:  # each may have its own size
-        background = model.preprocess and model.preprocess.background_colour
+        background = model.preprocess.background_colour if model.preprocess else None
         arrays = (stack.read(t, background) for t in range(len(stack)))
         pictures = (torch.from_numpy(array).movedim(-1, 0)[None] for array in arrays)
         return torch.cat([_find_points(model, picture) for picture in pictures])

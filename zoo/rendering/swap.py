@@ -65,9 +65,8 @@ def swap(
 
     Source: factorized fig 5; keypointgan fig 9; keypointgan fig 11
     """
-    if is_path(images):
-        images = [images]
-    inputs = list(images if isinstance(images, (list, tuple)) else list_given_images(images))
+    given: Any = [images] if is_path(images) else images
+    inputs = list(given if isinstance(given, (list, tuple)) else list_given_images(given))
     claim = None if out is None else claim_file(Path(out), PICTURE, inputs=list_paths(inputs))
     with claim or nullcontext():
         _check_count(sum(map(_count_pictures, inputs)))

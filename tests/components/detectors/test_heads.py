@@ -6,7 +6,7 @@ import pytest
 import torch
 from torch import nn
 
-from components.detectors.heads import HeadFinder
+from components.detectors.heads import Heads
 from registry.instances import Detections
 
 SIDE = 24
@@ -46,7 +46,7 @@ def draw(discs, size=(360, 480)):
 
 @pytest.fixture
 def finder():
-    finder = HeadFinder(proposer=Discs(), encoder=Colours(), margin=1.5, rank=1)
+    finder = Heads(proposer=Discs(), encoder=Colours(), margin=1.5, rank=1)
     finder.subspace[0, 0] = 1
     return finder
 
@@ -76,7 +76,7 @@ def test_it_learns_what_the_backgrounds_lack():
             cv2.circle(image, (16, 16), 12, (200, 0, 200), -1)
             return {"target": image, "boxes": np.array([[-0.74, -0.74, 0.375], [0, 0, 0]])}
 
-    finder = HeadFinder(proposer=Discs(), encoder=Colours(), rank=1)
+    finder = Heads(proposer=Discs(), encoder=Colours(), rank=1)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("components.detectors.heads.NUM_COMMON", 1)
         finder.learn_boxes(Patches())

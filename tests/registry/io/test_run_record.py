@@ -37,7 +37,7 @@ def test_runs_and_packages_name_the_same_release():
     assert RELEASE == LIBRARY_VERSION
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.usefixtures("short_summaries")
 def test_a_run_resumes_and_publishes_alike_with_other_words(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)

@@ -74,7 +74,7 @@ def finish(process, status=0):
     return said
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_they_train_score_and_leave_together(start_on_node, tmp_path):
     first, second = (start_on_node(node, TRAIN) for node in range(2))
     finish(second)

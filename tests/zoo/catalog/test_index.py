@@ -321,10 +321,12 @@ def test_a_row_says_what_its_config_says(path):
         "forecast": "forecasting",
         "next_frames": "forecasting",
         "pose_autoencoder": "pose-regression",
+        "heads": "keypoint-detection",
+        "head_forecast": "motion-transfer",  # its main use
     }
-    entry = find_entry(path.stem.replace("_", "-"))
     doc = ast.get_docstring(ast.parse(path.read_text()))
     cfg = load_config(path)
+    entry = find_entry_of_model("mine", cfg["model"]["type"], path.name)
     assert entry.architecture == cfg["model"]["type"]
     assert entry.task == tasks[entry.architecture.split("/")[1]]
     hyphens = re.compile(r"\b([a-z0-9]+(?:_\w+)+)(?:\.py)?\b")

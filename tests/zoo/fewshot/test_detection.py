@@ -88,7 +88,7 @@ def recipe(**options):
     return load_recipe(None, {**TINY, **options})
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_the_detector_finds_animals_in_frames_without_labels(pair, tmp_path):
     options = {
         "input_side": 20,

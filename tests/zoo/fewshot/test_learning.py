@@ -33,7 +33,7 @@ def film(path, rng, length):
     return poses
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.usefixtures("short_summaries")
 def test_the_error_in_unseen_frames_is_far_below_that_of_the_mean_pose(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)

@@ -155,7 +155,7 @@ def test_the_check_of_int8_gets_the_frames_of_the_set(data, tmp_path, monkeypatc
     assert [image.shape for image in images] == [(3, 128, 128)] * 3
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.usefixtures("short_summaries")
 def test_one_label_gives_an_ordinary_model_and_no_error(data, tmp_path, capsys):
     out = tmp_path / "named"

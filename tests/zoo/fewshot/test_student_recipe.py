@@ -146,7 +146,7 @@ def test_a_frame_with_a_mask_is_asked_for_however_low_its_scores_are():
     assert least_confident(scores, np.array([True, False, True, True])) == 2
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.usefixtures("short_summaries")
 def test_labels_give_a_student_with_masks_that_follows_the_way_back(data, tmp_path):
     labels = write_labels(tmp_path / "labels.csv", range(0, LENGTH, 7))

@@ -62,7 +62,8 @@ def config(name):
         return {**cfg, "origins": {}}
     if name == "flow_portraits":  # it finds no face with these features, and so is quick
         encoder = {"type": "encoders/pretrained", **BACKBONE}
-        return load_config(name, {"image_size": 64, "model.encoder": encoder, "model.min_score": 2})
+        options = {"model.encoder": encoder, "model.min_score": 2, "model.head_finder": None}
+        return load_config(name, {"image_size": 64, **options})
     if name in ("instance_detector", "discovery_student"):
         return load_config(name, {"image_size": 64})
     if name == "finetuning":  # keypoint-zoo fit derives it

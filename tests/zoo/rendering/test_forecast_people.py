@@ -121,7 +121,7 @@ def test_frames_that_cannot_show_a_motion_are_refused(clips, tmp_path, capsys):
     model, frames = zoo.load("forecast-people"), torch.zeros(1, 2, 3, 64, 80)
     with pytest.raises(ValueError, match="Give at least 3 frames, not 2"):
         model.forecast(frames, 3, fps=30)
-    for wrong in (frames[0], frames.byte(), frames.movedim(2, -1)):
+    for wrong in (frames[0], frames.long(), frames.movedim(2, -1)):
         with pytest.raises(ValueError, match=r"Give floats in \[0, 1\] of the shape"):
             model.forecast(wrong, 3)
 

@@ -74,6 +74,7 @@ def test_all_layers_stand_side_by_side(photo):
     assert is_shirt(background).sum() < 0.02 * is_shirt(photo).sum()
 
 
+@pytest.mark.exhaustive
 def test_a_person_keeps_their_place_in_a_clip_that_begins_empty(photo, draw_person, model):
     clip = draw_person(3, 2 * SIDE)[[12, 12]]  # larger, and with hanging arms
     write_video("clip.mp4", [np.full_like(clip[0], 200)] * 4 + [*clip], 10)

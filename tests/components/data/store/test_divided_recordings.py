@@ -111,7 +111,7 @@ def test_workers_give_the_same_set(folder, monkeypatch, kind):
     assert dump(folder / "two") == dump(folder / "one")
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_all_ranks_extend_an_earlier_set_with_its_finder(folder):
     words = ["prepare", "video", "--out", str(folder / "set"), "--raw"]
     assert main([*words, str(folder / "a")]) == 0
