@@ -121,8 +121,9 @@ def test_an_edit_opens_a_mouth_where_the_drawing_would(drawn):
 @pytest.mark.exhaustive
 def test_the_mask_of_a_face_holds_its_mouth_and_not_the_wall(drawn):
     face, mask = drawn[0], zoo.layers("factorized-faces", drawn[0])["mask"]
-    assert mask[(face != draw_face(200, mouth=0.5)).any(axis=2)].mean() > 200
-    assert mask[(face == face[0, 0]).all(axis=2)].mean() < 15
+    mouth = face.sum(axis=2, dtype=int) - draw_face(200, mouth=0.5).sum(axis=2, dtype=int) > 250
+    assert mask[mouth].mean() > 200
+    assert mask[np.abs(face.astype(int) - face[0, 0]).sum(axis=2) < 15].mean() < 15
 
 
 @pytest.mark.filterwarnings("ignore::registry.findings.KeypointZooWarning")

@@ -21,13 +21,14 @@ def test_a_call_gives_the_main_subject_of_predict(name, monkeypatch):
     if model.takes_crops:
         frame = np.pad(frame, ((0, 20), (120, 0), (0, 0)), "edge")
     expected = zoo.predict(model, frame).xy[0, 0]
-    picture = (torch.tensor(frame).movedim(-1, 0)[None] / 255).requires_grad_()
+    has_gradient = name != "flow-portraits"  # which picks its points by a search
+    picture = (torch.tensor(frame).movedim(-1, 0)[None] / 255).requires_grad_(has_gradient)
     points = model(picture)
     pixels = (points[0].detach().numpy() + 1) * frame.shape[1::-1] / 2 - 0.5
     assert np.isfinite(expected).any()
     # A tensor is reduced with another filter than an array.
     np.testing.assert_allclose(pixels, expected, atol=0.01 if model.takes_crops else 4)
-    if name != "flow-portraits":  # which picks its points by a search
+    if has_gradient:
         points.nansum().backward()
         assert picture.grad.isfinite().all()
         assert picture.grad.any()
