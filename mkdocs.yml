@@ -50,6 +50,7 @@ nav:
   - Tutorials:
       - Track your animal: tutorials/track-your-animal.md
       - Discover and animate: tutorials/discover-and-animate.md
+      - Compare the papers: tutorials/compare-the-papers.md
       - Build a method: tutorials/build-a-method.md
   - Guides:
       - From Python: guides/python.md

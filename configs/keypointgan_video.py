@@ -1,27 +1,28 @@
 """KeypointGAN, small, on your own videos of any object, with a prior of poses that you provide.
 
 Paper: Jakab et al., Self-supervised Learning of Interpretable Keypoints from Unlabelled Videos,
-CVPR 2020. It has no results on such videos, and none have been measured here.
+CVPR 2020. It has no results on such videos.
 Expects data/video: keypoint-zoo prepare video my.mp4 makes it, cropped to the subject. And in
 data/poses, typical poses of such animals, from other recordings or simulated, at least hundreds:
-any annotated set that keypoint-zoo prepare makes, with the same crops. Set the number of points and
-the limbs that join them:
---cfg-options num_landmarks=5 edges="((0,1),(1,2),(2,3),(3,4))"; here it is snout, left and right
-ear, and base of the tail. A CSV (also DeepLabCut's) does not contain the size of its images:
+any annotated set that keypoint-zoo prepare makes, with the same crops. The names and limbs come
+from the poses, and limbs that the file does not state are guessed. To choose others:
+--cfg-options edges="((0,1),(1,2),(2,3),(3,4))"
+A CSV (also DeepLabCut's) does not contain the size of its images:
 --cfg-options data.prior.source=poses.csv data.prior.size=640,480
 If the poses are placed differently in their images than in yours: data.prior.fit=box.
-For a score, frames with these points in data/other_video with test.csv; without them, nothing is
-scored. Hardware: 2 CPU cores.
+For a score, frames with these points in data/labelled, as factorized_video.py says; without them,
+nothing is scored. Hardware: 2 CPU cores.
 The perceptual loss downloads ResNet-18 once (47 MB); to train without it, on random filters:
 --cfg-options losses.perceptual.weights=random
 """
 
 image_size = 64
+keypoint_names = "prior"  # which also sets num_landmarks, and the empty edges
 num_landmarks = 4
 width = 16
 regressor_width = 8
 critic_width = 32
-edges = ((0, 1), (0, 2), (1, 3), (2, 3))
+edges = ()
 
 model = dict(
     type="pipelines/reconstruction",
@@ -83,7 +84,15 @@ data = dict(
         )
     ],
     train=dict(type="datasets/frames", root="data/video", image_size=image_size),
-    prior=dict(type="datasets/poses", source="data/poses"),
+    prior=dict(type="datasets/poses", source="data/poses", skeleton="auto"),
+    fit=dict(
+        type="datasets/frames",
+        root="data/labelled",
+        image_size=image_size,
+        half="first",
+        labelled_only=True,
+        pair="same",
+    ),
     test=dict(
         type="datasets/frames",
         root="data/labelled",
@@ -92,7 +101,7 @@ data = dict(
         labelled_only=True,
         pair="same",
     ),
-    optional=("test",),
+    optional=("fit", "test"),
 )
 train = dict(
     iterations=2000,
@@ -107,4 +116,8 @@ train = dict(
     panels_every=250,
     checkpoint_every=250,
 )
-evaluate = dict(metrics=dict(direct=dict(type="metrics/keypoint_error")))
+evaluate = dict(
+    metrics=dict(
+        direct=dict(type="metrics/keypoint_error"), regression=dict(type="metrics/regression")
+    )
+)

@@ -4,9 +4,10 @@ Expects data/poses, as keypointgan_video.py says. A minute on 2 CPU cores.
 """
 
 image_size = 64
+keypoint_names = "prior"  # which also sets num_landmarks, and the empty edges
 num_landmarks = 4
 regressor_width = 8
-edges = ((0, 1), (0, 2), (1, 3), (2, 3))
+edges = ()
 
 model = dict(
     type="pipelines/pose_autoencoder",
@@ -24,7 +25,7 @@ model = dict(
 )
 losses = dict(points=dict(type="losses/prior_points"))
 data = dict(
-    prior=dict(type="datasets/poses", source="data/poses"),
+    prior=dict(type="datasets/poses", source="data/poses", skeleton="auto"),
 )
 train = dict(
     iterations=800,

@@ -20,7 +20,12 @@ from registry.signatures import read_signature
 
 Parameters = Mapping[str, inspect.Parameter]
 
-RENAMED_FLAGS = {"individuals": "num_individuals", "cfg-options": "options", "set": "options"}
+RENAMED_FLAGS = {
+    "individuals": "num_individuals",
+    "cfg-options": "options",
+    "set": "options",
+    "switch": "switches",
+}
 CHOICES = "all|auto|features|motion|tracked|cpu|cuda|mps|pad|crop|stretch"
 COMMAND = r"(?:keypoint-zoo|python|torchrun|pip|hf) .*?(?:\. |\n|$)"
 QUOTED = r"`[^`]*`|(?<!\w)'[^']*'"

@@ -2,11 +2,13 @@
 
 from torch import Tensor, nn
 
+from components.layers.readout import apply_readout
 from components.ops.confidence import concentration
 from components.ops.gaussians import moments, spatial_softmax
 from components.ops.grid import Grid, at_least_float32
 from registry.contract import Landmarks
 from registry.ports import Port, Ports, Sizes
+from registry.protocols import Bottleneck
 from registry.roles import BOTTLENECKS
 from registry.testing.example_inputs import Example
 
@@ -27,6 +29,7 @@ class Affine(nn.Module):
         num_landmarks: K.
         temperature: softmax temperature.
         grid: coordinate convention of the map; ``corners`` in the official code.
+        readout: another bottleneck, which then gives the positions from the K logits.
 
     Shapes:
         (B, 5 K, h, w) or (B, K + 4, h, w), K logits then one matrix per landmark or one for all
@@ -40,9 +43,15 @@ class Affine(nn.Module):
     fills = ("affine", "prob", "score")
 
     def __init__(
-        self, *, num_landmarks: int, temperature: float = 0.1, grid: Grid = "half_pixel"
+        self,
+        *,
+        num_landmarks: int,
+        temperature: float = 0.1,
+        grid: Grid = "half_pixel",
+        readout: Bottleneck | None = None,
     ) -> None:
         super().__init__()
+        self.readout = readout
         self.num_landmarks, self.temperature, self.grid = num_landmarks, temperature, grid
 
     def forward(self, maps: Tensor) -> Landmarks:
@@ -50,11 +59,13 @@ class Affine(nn.Module):
         prob = spatial_softmax(logits, self.temperature)
         xy, cov = moments(prob, self.grid)
         score = concentration(cov[..., 0, 0] + cov[..., 1, 1])
-        if not matrix_maps.shape[1]:
-            return Landmarks(xy=xy, score=score, prob=prob)
-        matrices = at_least_float32(matrix_maps).unflatten(1, (-1, 2, 2))  # (B, K or 1, 2, 2, h, w)
-        affine = (prob[:, :, None, None] * matrices).sum(dim=(-2, -1))
-        return Landmarks(xy=xy, affine=affine, score=score, prob=prob)
+        affine = None
+        if matrix_maps.shape[1]:
+            # (B, K or 1, 2, 2, h, w)
+            matrices = at_least_float32(matrix_maps).unflatten(1, (-1, 2, 2))
+            affine = (prob[:, :, None, None] * matrices).sum(dim=(-2, -1))
+        landmarks = Landmarks(xy=xy, affine=affine, score=score, prob=prob)
+        return apply_readout(landmarks, self.readout, logits)
 
     def example(self, make: Example) -> tuple[Tensor, ...]:
         return (make.maps(5 * self.num_landmarks),)

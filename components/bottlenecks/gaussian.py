@@ -4,6 +4,7 @@ from typing import Literal
 
 from torch import Tensor, nn
 
+from components.layers.readout import apply_readout
 from components.ops.confidence import MIN_SCORE, concentration
 from components.ops.gaussians import circular, moments, positive_definite, spatial_softmax
 from components.ops.grid import Grid
@@ -12,6 +13,7 @@ from components.ops.stats.calibration import mass_around
 from registry.conditions import only_with
 from registry.contract import Landmarks
 from registry.ports import HEATMAPS, Ports
+from registry.protocols import Bottleneck
 from registry.roles import BOTTLENECKS
 
 
@@ -28,6 +30,7 @@ class Gaussian(nn.Module):
         grid: coordinate convention of the map; ``left_edge`` in the official code.
         score: ``spread`` is how concentrated the map (not its Gaussian) is. ``mass`` is its
             probability around the landmark, which is low if that lies between two peaks.
+        readout: another bottleneck, which then gives the positions; all else is derived here.
 
     Shapes:
         maps (B, K, h, w) of logits -> Landmarks with xy, cov, score and prob (B, K, h, w)
@@ -50,8 +53,10 @@ class Gaussian(nn.Module):
         temperature: float = 1.0,
         grid: Grid = "half_pixel",
         score: Literal["spread", "mass"] = "spread",
+        readout: Bottleneck | None = None,
     ) -> None:
         super().__init__()
+        self.readout = readout
         self.covariance, self.variance = covariance, variance
         self.temperature, self.grid = temperature, grid
         self._scores_mass = score == "mass"
@@ -69,4 +74,5 @@ class Gaussian(nn.Module):
             cov = covariance_to_isotropic(cov, aspect)
             mean_variance = cov.diagonal(dim1=-2, dim2=-1).mean(dim=-1)[..., None, None]
             cov = unit_circle * (self.variance if self.covariance == "fixed" else mean_variance)
-        return Landmarks(xy=xy, cov=positive_definite(cov), score=score, prob=prob)
+        landmarks = Landmarks(xy=xy, cov=positive_definite(cov), score=score, prob=prob)
+        return apply_readout(landmarks, self.readout, maps)

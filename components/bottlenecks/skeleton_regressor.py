@@ -4,12 +4,13 @@ from typing import Any, Literal
 
 from torch import Tensor, nn
 
+from components.layers.readout import apply_readout
 from components.ops.gaussians import spatial_softmax
 from components.ops.grid import Grid
 from components.ops.soft_argmax import separable_soft_argmax, separable_softmax, soft_argmax
 from registry.contract import Landmarks, as_encoding, need
 from registry.ports import Port, Ports, Sizes
-from registry.protocols import Encoder
+from registry.protocols import Bottleneck, Encoder
 from registry.roles import BOTTLENECKS
 from registry.testing.example_inputs import Example
 
@@ -23,6 +24,7 @@ class SkeletonRegressor(nn.Module):
         grid: coordinate convention of the map; ``corners`` in the official code.
         softmax: how a map becomes a distribution: one softmax per axis of the mean over the other
             (``separable``, official code) or one over the whole map (``spatial``, paper).
+        readout: another bottleneck, which then gives the positions from the encoder's logits.
 
     Shapes:
         maps (B, 1, H, W), a pose image -> Landmarks with xy (B, K, 2) and prob, without score:
@@ -44,6 +46,7 @@ class SkeletonRegressor(nn.Module):
         encoder: Encoder,
         grid: Grid = "half_pixel",
         softmax: Literal["separable", "spatial"] = "separable",
+        readout: Bottleneck | None = None,
     ) -> None:
         super().__init__()
         if encoder.in_channels != 1:
@@ -54,6 +57,7 @@ class SkeletonRegressor(nn.Module):
         self.encoder = encoder
         self.grid = grid
         self.softmax = softmax
+        self.readout = readout
 
     @staticmethod
     def derive_arguments(sizes: Sizes) -> dict[str, Any]:
@@ -65,10 +69,10 @@ class SkeletonRegressor(nn.Module):
     def forward(self, maps: Tensor) -> Landmarks:
         logits = need(as_encoding(self.encoder(maps)), "maps")
         if self.softmax == "spatial":
-            return Landmarks(xy=soft_argmax(logits, self.grid), prob=spatial_softmax(logits))
-        return Landmarks(
-            xy=separable_soft_argmax(logits, self.grid), prob=separable_softmax(logits)
-        )
+            xy, prob = soft_argmax(logits, self.grid), spatial_softmax(logits)
+        else:
+            xy, prob = separable_soft_argmax(logits, self.grid), separable_softmax(logits)
+        return apply_readout(Landmarks(xy=xy, prob=prob), self.readout, logits)
 
     def example(self, make: Example) -> tuple[Tensor, ...]:
         return (make.maps(1, stride=1),)

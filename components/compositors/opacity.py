@@ -20,6 +20,8 @@ class Opacity(nn.Module):
     Args:
         num_landmarks: K.
         width: channels of the finest level of that network.
+        masked: if False, the two layers are added, as in the factorized paper's row without a mask.
+            The decoder's opacity is then unused.
 
     Shapes:
         foreground (B, 4, H, W), drawn (B, K, H/2, W/2), source (B, 3, H, W), source_drawn
@@ -31,11 +33,14 @@ class Opacity(nn.Module):
     """
 
     reads: Ports = (Port("drawn", channels="num_landmarks", layout="map"),)
-    fills = ("mask",)
+    fills: tuple[str, ...] = ("mask",)
     in_channels = 4
 
-    def __init__(self, *, num_landmarks: int, width: int = 8) -> None:
+    def __init__(self, *, num_landmarks: int, width: int = 8, masked: bool = True) -> None:
         super().__init__()
+        self.masked = masked
+        if not masked:
+            self.fills = ()
         self.net = LightUNet(inputs=3 + num_landmarks, width=width, outputs=4)
 
     def forward(
@@ -48,5 +53,7 @@ class Opacity(nn.Module):
         predicted = predicted.to(foreground)  # lerp does not mix dtypes
         inpainted, inpaint_mask = predicted.split((3, 1), dim=1)
         background = torch.lerp(source.to(foreground), inpainted, inpaint_mask)
+        if not self.masked:  # the foreground must be able to darken a pixel as well
+            return background + 2 * colours - 1, Layers(foreground=colours, background=background)
         image = torch.lerp(background, colours, mask)
         return image, Layers(foreground=colours, background=background, mask=mask)

@@ -28,7 +28,7 @@ from components.data.poses.sides import (
     have_similar_mean,
     mirror_poses,
 )
-from components.data.poses.sources import find_pose_files, join_poses, read_pose_files
+from components.data.poses.sources import drop_frames, find_pose_files, join_poses, read_pose_files
 from components.data.store.reader import FrameStore, is_prepared, prepare_hint, read_prepared
 from components.data.synthetic.arguments import check_choices
 from components.datasets.frames import Frames
@@ -51,6 +51,8 @@ class Poses(MapStyleDataset):
             a folder of them), DeepLabCut, SLEAP, imglab, OpenPose, or landmarks as JSON or .npy.
             Several make one prior: give a list, their folder, or a pattern such as "poses/*.csv".
         split: use this split of a prepared set, such as "prior".
+        exclude: leave out the poses of these clips or frames, such as "walk" or "walk/12", because
+            they are scored. Folders above a clip, suffixes and leading zeros do not count.
         midpoints: keypoints to add, each (name, first, second): ("neck", "left_shoulder",
             "right_shoulder").
         select: names or positions of the keypoints to keep, in this order; all if empty.
@@ -108,6 +110,7 @@ class Poses(MapStyleDataset):
         *,
         source: str | tuple[str, ...],
         split: str | tuple[str, ...] | None = None,
+        exclude: tuple[str, ...] = (),
         midpoints: tuple[tuple[str, str | int, str | int], ...] = (),
         select: tuple[str | int, ...] = (),
         edges: tuple[tuple[str | int, ...], ...] = (),
@@ -144,7 +147,7 @@ class Poses(MapStyleDataset):
         mentioned -= {name for name, *_ in midpoints}
         remarks: list[str] = []
         labels, pose_units, meanings = self._read_sources(
-            sources, split, units, keypoint_order, mentioned, remarks
+            sources, split, exclude, units, keypoint_order, mentioned, remarks
         )
 
         names, xy, scores = _add_midpoints(labels, midpoints)
@@ -229,6 +232,7 @@ class Poses(MapStyleDataset):
         self,
         sources: list[str],
         split: str | tuple[str, ...] | None,
+        exclude: tuple[str, ...],
         units: Units,
         order: KeypointOrder,
         mentioned: set[str | int],
@@ -237,6 +241,8 @@ class Poses(MapStyleDataset):
         """Return the poses of all files, the units (N,) of each, and the names of kept numbers."""
         files = find_pose_files(sources, remarks)
         tables = list(read_pose_files(files, lambda file: self._read(file, split), remarks))
+        if exclude:
+            tables = [(file, drop_frames(labels, exclude)) for file, labels in tables]
         self.source_files = [file for file in files if file.is_file()]
         self._has_crops = all(is_prepared(f) and not FrameStore(f).has_whole_frames for f in files)
         parts, pose_units = {}, []

@@ -17,8 +17,9 @@ class Layers(nn.Module):
     On it, the target of the mask is
     1 and that of the foreground layer is the image; elsewhere the target of the mask is 0. The
     background layer is decoded from the source, so its target is the source's background: with a
-    moving camera, the view of the other image is unknown to it. If the compositor has no mask, the
-    first two errors are those of the render, beside the foreground and on it.
+    moving camera, the view of the other image is unknown to it. Without a mask, the first two
+    errors are those of the render, beside the foreground and on it. Without a compositor there is
+    no background layer either, and so no third error.
 
     Args:
         mask, foreground, background: weights of the three errors: cross-entropy, and two mean
@@ -27,11 +28,11 @@ class Layers(nn.Module):
         weight: loss weight.
 
     Shapes:
-        outputs.layers, batch.target, batch.scene and the source's (B, 3, H, W) -> scalar
+        outputs.layers or render, batch.target, batch.scene and the source's (B, 3, H, W) -> scalar
     Source: none
     """
 
-    reads = ("layers", "batch.target", "batch.scene", "batch.source", "batch.source_scene")
+    reads = ("render", "batch.target", "batch.scene", "batch.source", "batch.source_scene")
 
     def __init__(
         self,
@@ -48,21 +49,22 @@ class Layers(nn.Module):
         self.pos_weight = pos_weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        layers = need(outputs, "layers")
+        layers, render = outputs.layers, need(outputs, "render")
         target = need(batch, "target")
         # a pseudo-label: no gradient flows through it
         foreground = at_least_float32(find_foreground(batch).detach())
         weight = 1 + (self.pos_weight - 1) * foreground
         scene = need(batch, "source_scene")
         background_weight = 1 + 9 * find_foreground(batch, "source")
-        if layers.mask is None:
-            errors = [_weighted_l1(need(outputs, "render"), target, 1 - foreground)]
-            errors.append(_weighted_l1(need(outputs, "render"), target, foreground))
+        if layers is None or layers.mask is None:
+            errors = [_weighted_l1(render, target, 1 - foreground)]
+            errors.append(_weighted_l1(render, target, foreground))
         else:
             mask = at_least_float32(layers.mask).clamp(1e-6, 1 - 1e-6)
             errors = [F.binary_cross_entropy(mask, foreground, weight)]
             errors.append(_weighted_l1(layers.foreground, target, foreground))
-        errors.append(_weighted_l1(layers.background, scene, background_weight))
+        if layers is not None:
+            errors.append(_weighted_l1(layers.background, scene, background_weight))
         total: Tensor = sum(weight * error for weight, error in zip(self.weights, errors))  # type: ignore[assignment]
         return self.weight * total
 

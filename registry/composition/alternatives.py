@@ -71,18 +71,16 @@ def try_alternatives(
         yield Alternative(name, needs, problem)
 
 
-def find_misfit(
-    cfg: Mapping[str, Any], image_size: ImageSize, model: Any = None
-) -> MisfitError | None:
+def find_misfit(cfg: Mapping[str, Any], image_size: ImageSize, **built: Any) -> MisfitError | None:
     """Return the first two parts of a config that do not fit as it stands, if there are any.
 
     Args:
         cfg, image_size: a resolved config, and the size of its images.
-        model: its pipeline in evaluation mode, if that is built.
+        built: what exists of it already, as the ``model`` or the ``built`` of a :class:`Draft`.
     """
     try:
         with without_trace():
-            connect(make_draft(cfg, image_size, model=model))
+            connect(make_draft(cfg, image_size, **built))
     except MisfitError as misfit:
         return misfit
     except Exception, SystemExit:  # no matter of two parts; the trial step reports it

@@ -19,6 +19,7 @@ from registry.composition.landmark_count import (
     find_omitted_counts,
 )
 from registry.composition.misfit import MisfitError, find_parts, get_node
+from registry.composition.readout import as_readout
 from registry.composition.wiring import Wiring
 from registry.contract import Batch, Outputs
 from registry.errors import ConfigError, format_error
@@ -71,6 +72,10 @@ def complete(draft: Draft, before: Mapping[str, Any]) -> Draft:
         wanted = _count_wanted_landmarks(draft, before, former_count)
         draft = replace(draft, num_landmarks=wanted)
         done, count = _complete(draft, former_count)
+        if not count and (hosted := as_readout(draft, before)):
+            hosted, hosted_count = _complete(hosted, former_count)
+            if hosted_count == wanted:
+                return hosted
         omitted = find_omitted_counts(draft) if wanted else []
         if omitted and done.inferences:  # it may have got a head only for want of such an argument
             count = _count_as_written(draft) or count

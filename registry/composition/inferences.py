@@ -15,6 +15,7 @@ MESSAGES = {
     "dropped": "{key}: dropped {arguments}, unfit for {part}",
     "inherited": "{key}: {part} inherits {settings}",
     "head": "{key}: {head} is put on {part}, with {settings}",
+    "readout": "{key}: {part} gives the positions, and {host} derives the rest",
     "failure": "{key}: working out its sizes has stopped at this: {error}",
     "prior_keypoints": "keypoints of data.prior: {names}",
     "prior_edges": "{key}.edges: {pairs}",
@@ -36,6 +37,15 @@ def add_inferences(cfg: dict[str, Any], inferences: Sequence[Inference]) -> None
     if inferences:
         cfg[NOTES_KEY] = [*get_notes(cfg), *map(_describe, inferences)]
         cfg[INFERRED_KEY] = [*get_inferences(cfg), *inferences]
+
+
+def remove_inferences(cfg: dict[str, Any], code: str, key: str) -> None:
+    """Take back what a config has recorded of one kind for one key."""
+    removed = [row for row in get_inferences(cfg, code) if row["key"] == key]
+    if removed:
+        texts = set(map(_describe, removed))
+        cfg[NOTES_KEY] = [note for note in get_notes(cfg) if note not in texts]
+        cfg[INFERRED_KEY] = [row for row in get_inferences(cfg) if row not in removed]
 
 
 def get_inferences(cfg: Mapping[str, Any], code: str | None = None) -> list[Inference]:

@@ -5,6 +5,7 @@ from contextlib import suppress
 from typing import Any
 
 from registry.build import build_to_fill
+from registry.composition import readout
 from registry.composition.completion import can_run, make_draft, without_trace
 from registry.composition.inferences import add_inferences, inference
 from registry.composition.misfit import find_parts, get_node
@@ -84,7 +85,9 @@ def _find_place(cfg: Mapping[str, Any], part: str, init_cfg: Mapping[str, Any], 
         return part
     slot = part.partition(".")[0]
     inner = find_parts(get_node(cfg, model_key(slot)), slot)
-    return next((path for path, node in inner.items() if node == trained), "")
+    # A readout gets heatmaps, and so cannot have been trained in the place of its host.
+    places = (path for path, node in inner.items() if node == trained)
+    return next((path for path in places if not path.endswith(f".{readout.SLOT}")), "")
 
 
 def _weight_shapes(cfg: Mapping[str, Any], part: str) -> dict[str, Any] | None:

@@ -48,9 +48,12 @@ def take_skeleton_from_prior(cfg: dict[str, Any], written: Mapping[str, Any]) ->
             f"{len(names)} keypoints. Leave it out, and choose keypoints with data.prior.select."
         )
     rows = [inference("prior_keypoints", "keypoint_names", names=list(names))]
+    stated_count = cfg.get("num_landmarks", 0)
     for path, part in find_parts(cfg["model"]).items():
-        if "num_landmarks" in part and part["num_landmarks"] == cfg.get("num_landmarks"):
+        if "num_landmarks" in part and part["num_landmarks"] == stated_count:
             part["num_landmarks"] = len(names)
+        if path.endswith("bottleneck.encoder") and part.get("out_channels") == stated_count:
+            part["out_channels"] = len(names)  # a regressor has one heatmap for each keypoint
         if "edges" in part and not part["edges"]:
             part["edges"] = [list(edge) for edge in prior.edges]
             rows.append(inference("prior_edges", path, pairs=_spell_pairs(names, prior.edges)))

@@ -5,7 +5,7 @@ from contextlib import suppress
 from typing import Any
 
 from registry.composition.draft import REQUIRED, Draft, may_need_sizes
-from registry.composition.inferences import add_inferences, inference
+from registry.composition.inferences import add_inferences, inference, remove_inferences
 from registry.composition.misfit import find_parts, get_node
 from registry.config.edits import Edit, walk
 from registry.config.input_size import get_data_size
@@ -42,7 +42,11 @@ def work_out_sizes(cfg: dict[str, Any], edits: Sequence[Edit]) -> None:
     Args:
         cfg: with all edits applied.
         edits: those of the user's files and of the options, the earliest first.
+
+    Raises:
+        MisfitError: a new part would run with its neighbours, but learn wrongly.
     """
+    misfit = None
     edits = [edit for edit in edits if edit.writes("model")]
     changes = [edit for edit in edits if "model" in edit.before]
     first_swap = next((i for i, edit in enumerate(changes) if find_swaps(edit)), 0)
@@ -52,7 +56,7 @@ def work_out_sizes(cfg: dict[str, Any], edits: Sequence[Edit]) -> None:
         size = get_probe_size(cfg) if edits else None
         if not size or not may_need_sizes(Draft(cfg, size), bool(new) or changes != edits):
             return
-        from registry.composition import completion  # imports torch
+        from registry.composition import alternatives, completion  # imports torch
 
         present = dict(walk(cfg["model"], "model."))
         written = {key for edit in binding for key in edit.written if key in present}
@@ -60,9 +64,16 @@ def work_out_sizes(cfg: dict[str, Any], edits: Sequence[Edit]) -> None:
         done = completion.complete(draft, binding[0].before)
         if done.inferences:
             cfg["model"] = done.cfg["model"]
+        for row in done.inferences:
+            if row["code"] == "readout":  # the former bottleneck is back, with all its arguments
+                remove_inferences(cfg, "dropped", row["key"])
         add_inferences(cfg, done.inferences)
         if done.failure:  # kept for the error that training will give
             add_inferences(cfg, [inference("failure", "model", error=done.failure)])
+        if new:
+            misfit = alternatives.find_misfit(cfg, size, built=draft.built)
+    if misfit and misfit.is_silent:  # nothing else would stop it
+        raise misfit
 
 
 def complete_omitted_sizes(cfg: dict[str, Any]) -> None:

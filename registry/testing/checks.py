@@ -29,6 +29,7 @@ from registry.testing.data_checks import (
     check_transform,
     check_warp,
 )
+from registry.testing.fitting import try_in_configs
 from registry.testing.instance_checks import check_detector, check_tracker
 from registry.testing.network_checks import NETWORK_OUTPUTS, check_network
 
@@ -46,14 +47,25 @@ _CHECKS_BY_ROLE: dict[str, Callable[[Any, str], None]] = {
 
 
 class Report(NamedTuple):
-    """The checks that a component passed; prints as ``encoders/unet: ok, 6 checks: form, ...``."""
+    """The checks that a component passed; prints as ``encoders/unet: ok, 6 checks: form, ...``.
+
+    Attributes:
+        name, checks: the component, and what it has passed.
+        fits: the papers' configs for one's own clips in which a part of your own can be swapped in.
+        misfits: each of the others that has a place for its role, with the reason.
+    """
 
     name: str
     checks: tuple[str, ...]
+    fits: tuple[str, ...] = ()
+    misfits: tuple[tuple[str, str], ...] = ()
 
     def __repr__(self) -> str:
         count = f"{len(self.checks)} check{'s' if len(self.checks) > 1 else ''}"
-        return f"{self.name}: ok, {count}: {', '.join(self.checks)}"
+        lines = [f"{self.name}: ok, {count}: {', '.join(self.checks)}"]
+        lines += [f"  fits {', '.join(self.fits)}"] if self.fits else []
+        lines += [f"  does not fit {config}: {reason}" for config, reason in self.misfits]
+        return "\n".join(lines)
 
 
 def check(name: str, /, **arguments: Any) -> Report:
@@ -69,14 +81,15 @@ def check(name: str, /, **arguments: Any) -> Report:
     apart that are far from each other.
 
     Our conventions for names, constructors and docstrings bind built-in components. For others they
-    are advice, which is logged at the level INFO.
+    are advice, which is logged at the level INFO. A part of your own is also tried in the papers'
+    configs for one's own clips. Not fitting one of them is no failure.
 
     Args:
         name: ``encoders/stem``, ``encoders/acme/convnext``, or the name of a class.
         arguments: of its constructor, as in a config; parts are dicts with a ``type``.
 
     Returns:
-        The checks that it passed.
+        The checks that it passed, and the configs that it fits.
 
     Raises:
         AssertionError: a test failed; the text says which.
@@ -103,7 +116,9 @@ def check(name: str, /, **arguments: Any) -> Report:
             component = build(node, name, role)
             with check_step(name, "an example"):
                 _CHECKS_BY_ROLE[role](component, name)
-    return Report(name, tuple(passed))
+    tried = {} if _is_built_in(name) else dict(try_in_configs(node, role))
+    fits = tuple(config for config, problem in tried.items() if not problem)
+    return Report(name, tuple(passed), fits, tuple(item for item in tried.items() if item[1]))
 
 
 def check_form(name: str, cls: Any) -> None:

@@ -19,6 +19,7 @@ from registry.contract import (
     Pose,
 )
 from registry.image_size import as_pair
+from registry.ports import get_ports
 from registry.signatures import read_signature
 
 BATCH_SIZE = 3
@@ -246,6 +247,9 @@ class Example:
         """A rasterized pose of the shape that the component takes."""
         if getattr(self.part, "takes", None) == "maps":
             return self.maps()
+        port = get_ports(type(self.part)).get("drawn")
+        if port and port.channels == "in_channels":
+            return self.uniform(self.node["in_channels"], self.height, self.width)
         if not self.node.get("num_landmarks"):
             return self.pose_image()
         return self.uniform(self.landmarks, self.height, self.width)

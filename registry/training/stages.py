@@ -119,7 +119,7 @@ def find_init_dirs(cfg: Config, init_root: Path) -> dict[str, Path]:
 
 def _find_init_dir(name: str, cfg: Config, root: Path, planned: Mapping[Path, Config]) -> Path:
     plain = root / name
-    own = root / f"{name}-{_digest_settings(cfg)}"
+    own = root / f"{name}-{digest_settings(cfg)}"
     others = filter(None, (planned.get(plain), _read_config(plain)))
     is_taken = not all(_trains_alike(other, cfg) for other in others)
     return own if is_taken or _read_config(own) else plain
@@ -144,8 +144,9 @@ def _trains_alike(stored: Config, cfg: Config) -> bool:
     return all(_trains_alike(theirs[name], ours[name]) for name in names)
 
 
-def _digest_settings(cfg: Config) -> str:
-    earlier = [_digest_settings(init_cfg) for init_cfg in _get_init_configs(cfg).values()]
+def digest_settings(cfg: Config) -> str:
+    """Return a short text that two configs share if they give the same weights."""
+    earlier = [digest_settings(init_cfg) for init_cfg in _get_init_configs(cfg).values()]
     text = json.dumps([relevant_values(cfg, whole_run=True), earlier], sort_keys=True)
     return hashlib.sha256(text.encode()).hexdigest()[:DIGEST_LENGTH]
 

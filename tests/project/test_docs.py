@@ -177,7 +177,7 @@ def workspace(tmp_path, monkeypatch):
                 xy = (puppets.keypoints(2 * i) + 1) / 2 * (96, 80) - 0.5
                 rows.writerow([f"{i}.png", *xy.ravel().round(2)])
 
-    monkeypatch.setattr("zoo.training.sweep.MAX_CALIBRATION_S", 0.0)
+    monkeypatch.setattr("zoo.training.comparison.budget.MAX_CALIBRATION_S", 0.0)
     monkeypatch.setattr("zoo.cli.web_server.run_server", visit)
     monkeypatch.setenv("NO_PROXY", "*")
     resolve = registry.config.loader._resolve_config

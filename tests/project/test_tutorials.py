@@ -59,6 +59,8 @@ def run(workspace, short_summaries, monkeypatch):  # noqa: F811
     yield run_page
     if sys.modules.pop("my_parts", None):
         del registry.ENCODERS.module_dict["encoders/acme/dilated"]
+    if sys.modules.pop("my_bottleneck", None):
+        del registry.BOTTLENECKS.module_dict["bottlenecks/acme/sharp"]
 
 
 @pytest.mark.slow
@@ -99,6 +101,20 @@ def test_build_a_method(run, hub, capsys):  # noqa: F811
     batch = shared.preprocess(variables["images"])
     pixels = batch.to_original(shared.predict(batch).landmarks.xy)
     np.testing.assert_allclose(pixels, variables["pixels"], atol=0.01)
+
+
+@pytest.mark.exhaustive
+@posix_only
+def test_compare_the_papers(run, monkeypatch):
+    monkeypatch.setattr("zoo.evaluation.label_free_scores.MAX_FRAMES", 6)
+    monkeypatch.setattr("zoo.training.process_pool.MAX_CPU_WORKERS", 1)
+    run("compare-the-papers")
+    found = json.loads(Path("work_dirs/compare/compare.json").read_text())
+    assert len(found["runs"]) == 11
+    assert len({result["scores"][0]["of"]["digest"] for result in found["runs"]}) == 1
+    paired = {(row["group"], row["reference"]) for row in found["differences"]}
+    assert len(paired) == 10
+    assert ("fomm_video_flow_no_flow", "fomm_video_flow") in paired
 
 
 def test_the_notebook_has_the_code_of_its_page():

@@ -1,12 +1,16 @@
 """Train several configs for the same time and compare them.
 
+Without a CONFIG, it compares the factorized model, KeypointGAN and FOMM with
+optical flow on the clips of --data. With --labels, all runs get the same test
+frames and the same score. Otherwise each config is scored as its file says.
+
 Every CONFIG is trained with every combination of the values of --grid, one run
 at a time on each GPU or, without any, on each core. The number of iterations
 follows from a short speed test, so the learning-rate schedule runs to its end.
-It is the same for all seeds, and train.iterations sets it instead of --minutes.
-Each config is scored with its own data and metrics, unless you give --data.
+It is the same for all seeds and switches, and train.iterations sets it instead
+of --minutes. To give a KEY to one config only, write CONFIG:KEY.
 
-The output folder gets compare.html with scores, baselines, label-free scores,
+The output folder gets compare.html with scores, baselines, paired differences
 and a panel of each run. Repeat the command after an interruption: finished runs
 are kept.
 """
@@ -20,7 +24,46 @@ from zoo.cli.output import CommandResult, add_out_folder, add_shared, notice, te
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("configs", nargs="+", metavar="CONFIG", help="names or files of configs")
+    parser.add_argument(
+        "configs",
+        nargs="*",
+        metavar="CONFIG",
+        help="names or files of configs (default: the three papers' methods)",
+    )
+    parser.add_argument(
+        "--data",
+        metavar="DATA",
+        help="a prepared set, video, folder or config with the data of all runs",
+    )
+    parser.add_argument(
+        "--labels",
+        metavar="FILE",
+        help="keypoints in some frames of DATA; the last 30 %% of the labelled clips are kept "
+        "out of the training, and all runs are scored on them",
+    )
+    parser.add_argument(
+        "--poses",
+        metavar="FILE",
+        help="the unpaired poses that KeypointGAN learns from (default: the labels of the "
+        "training clips)",
+    )
+    parser.add_argument(
+        "--ablate",
+        nargs="*",
+        default=False,
+        metavar="PART",
+        help="also train each config without each of these parts (default: all that it has): "
+        "background, mask, skeleton, appearance, flow",
+    )
+    parser.add_argument(
+        "--switch",
+        dest="switches",
+        action="extend",
+        nargs="+",
+        default=[],
+        metavar="KEY=VALUE",
+        help="also train each config with each of these changes alone, for the same steps",
+    )
     parser.add_argument(
         "--minutes", type=float, default=10.0, help="training time per run (default: 10)"
     )
@@ -36,17 +79,17 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--seeds", type=int, default=1, help="runs of each combination (default: 1)"
     )
-    parser.add_argument(
-        "--data",
-        metavar="DATA",
-        help="a prepared set, video, folder or config with the data of all runs",
-    )
     add_shared(parser, "--cfg-options")
     add_out_folder(parser, "work_dirs/compare")
     add_shared(parser, "--launcher", "--device", "--precision")
 
 
-def run(cfg_options: Sequence[str], **arguments: Any) -> CommandResult:
+def run(
+    configs: Sequence[str],
+    ablate: bool | Sequence[str],
+    cfg_options: Sequence[str],
+    **arguments: Any,
+) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
     from registry.config.options import parse_options
@@ -54,7 +97,13 @@ def run(cfg_options: Sequence[str], **arguments: Any) -> CommandResult:
     from zoo.training.compare import compare
 
     try:
-        result = compare(options=parse_options(cfg_options), parallel=True, **arguments)
+        result = compare(
+            configs or None,
+            ablate=True if ablate == [] else ablate,
+            options=parse_options(cfg_options),
+            parallel=True,
+            **arguments,
+        )
     except KeyboardInterrupt as interrupt:
         if not isinstance(stop := interrupt.__cause__, Interrupted):
             raise

@@ -230,11 +230,15 @@ def _describe_training(cfg: Mapping[str, Any]) -> str:
     )
 
 
+def describe_meaning(row: Mapping[str, Any]) -> str:
+    """Return a sentence on what the score in a row of metrics.json measures; it may be empty."""
+    metric = row["metric"].partition("-")[0]  # what follows names a variant: lpips-alex-v0.1
+    return MEANINGS.get(metric) or str(row.get("definition", ""))
+
+
 def describe_score(row: Mapping[str, Any]) -> str:
     """Return the HTML of a row of metrics.json or evaluation.json, with its baselines below it."""
-    metric = row["metric"].partition("-")[0]  # what follows names a variant: lpips-alex-v0.1
-    meaning = MEANINGS.get(metric, row.get("definition", ""))
-    sentences = [meaning, DIRECTIONS[row["higher_is_better"]]]
+    sentences = [describe_meaning(row), DIRECTIONS[row["higher_is_better"]]]
     if (interval := row.get("interval")) and None not in interval:
         low, high = map(format_number, interval)
         sentences.append(f"The 95 % interval of this model's score is {low} to {high}.")

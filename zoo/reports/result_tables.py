@@ -1,6 +1,7 @@
 """The tables and plots of a comparison, and how well label-free scores predict the best run."""
 
 import math
+import textwrap
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -16,10 +17,13 @@ from registry.io.folders import replace_outputs
 from zoo.catalog.overview import describe_best_baseline
 from zoo.formatting import format_number, to_json
 from zoo.reports.html_pages import Table, write_tables
+from zoo.reports.html_report import describe_meaning
+from zoo.reports.paired_differences import EXPLANATION, difference_table
 
 Result = Mapping[str, Any]
 
 SCORE_KEYS = ("scores", "label_free")  # of a result; each has rows as in metrics.json
+DIFFERENCES = "Paired differences"
 MIN_RUNS = 4  # needed to compute a correlation
 
 
@@ -89,7 +93,9 @@ def label_free_agreement(results: Sequence[Result]) -> list[dict[str, Any]]:
 
 
 def comparison_tables(
-    results: Sequence[Result], agreement: Sequence[Mapping[str, Any]]
+    results: Sequence[Result],
+    agreement: Sequence[Mapping[str, Any]],
+    differences: Sequence[Mapping[str, Any]] = (),
 ) -> dict[str, Table]:
     """Return the tables of a comparison by title."""
     finished = [result for result in results if "failed" not in result]
@@ -108,7 +114,10 @@ def comparison_tables(
         ]
         summary.append([group, str(len(members)), *cells])
     rows = [(run["name"], row) for key in SCORE_KEYS for run in finished for row in run[key]]
-    tables = {"All": summary, **ranking_tables(rows)}
+    tables = {"All": summary}
+    if differences:
+        tables[DIFFERENCES] = difference_table(differences)
+    tables |= ranking_tables(rows)
     if agreement:
         header = list(agreement[0])
         tables["Choosing without labels"] = [
@@ -210,17 +219,27 @@ def describe_best_baselines(results: Sequence[Result]) -> list[str]:
 
 
 def summarize_comparison(
-    results: Sequence[Result], agreement: Sequence[Mapping[str, Any]], width: int | None
+    results: Sequence[Result],
+    agreement: Sequence[Mapping[str, Any]],
+    differences: Sequence[Mapping[str, Any]],
+    width: int | None,
 ) -> list[str]:
     """Return the main tables of a comparison as lines, with their baselines, notes and units."""
     lines = []
-    for title, rows in comparison_tables(results, agreement).items():
+    for title, rows in comparison_tables(results, agreement, differences).items():
         if title == "All":
             lines += [*align_columns(rows, width), ""]
             lines += describe_best_baselines(results)
             lines += format_notes(collect_notes(results))
             lines += _describe_units(results)
-        elif title in ("Choosing without labels", "Failed"):
+        elif title == DIFFERENCES:
+            lines += [
+                title,
+                *align_columns(rows, width),
+                *textwrap.wrap(EXPLANATION, width or 100),
+                "",
+            ]
+        elif title == "Failed":
             lines += [title, *align_columns(rows, width), ""]
     return lines
 
@@ -240,16 +259,30 @@ def _describe_units(runs: Sequence[Mapping[str, Any]]) -> list[str]:
     return [*lines, ""] if lines else []
 
 
-def write_comparison(results: Sequence[Result], out: Path, minutes: float) -> dict[str, Any]:
+def _describe_meanings(runs: Sequence[Result]) -> list[str]:
+    rows = (row for run in runs for key in SCORE_KEYS for row in run.get(key, ()))
+    meanings = {row["protocol"]: describe_meaning(row) for row in rows}
+    return [f"{protocol}: {meaning}" for protocol, meaning in meanings.items() if meaning]
+
+
+def write_comparison(
+    results: Sequence[Result],
+    out: Path,
+    minutes: float,
+    differences: Sequence[Mapping[str, Any]] = (),
+    data_notes: Sequence[str] = (),
+) -> dict[str, Any]:
     """Write ``compare.json``, ``compare.md`` and ``compare.html``.
 
     Returns:
-        The content of compare.json: ``minutes``, ``runs`` and, from :func:`label_free_agreement`,
-        ``without_labels``.
+        The content of compare.json: ``minutes``, ``runs``, ``differences`` and, from
+        :func:`label_free_agreement`, ``without_labels``.
     """
     agreement = label_free_agreement(results)
     document = {"minutes": minutes, "runs": list(results), "without_labels": agreement}
-    notes = collect_notes(results)
+    document["differences"] = list(differences)
+    notes = [*data_notes, *collect_notes(results), *filter(None, _describe_units(results))]
+    notes += [*_describe_meanings(results), *[EXPLANATION] * bool(differences)]
     images = {}
     for name, plot in plot_settings(results).items():
         images[name] = out / f"{name.partition(' ')[0]}.png"
@@ -259,7 +292,8 @@ def write_comparison(results: Sequence[Result], out: Path, minutes: float) -> di
     title = f"{len(results)} runs"
     if all(result.get("timed", True) for result in results):
         title += f" of {minutes:g} minutes"
-    write_tables(out / "compare", title, comparison_tables(results, agreement), notes, images)
+    tables = comparison_tables(results, agreement, differences)
+    write_tables(out / "compare", title, tables, notes, images)
     write_json(out / "compare.json", to_json(document))
     return document
 

@@ -52,7 +52,7 @@ def _with_advice(misfit: ConfigError) -> ConfigError:
 def check_silent_misfits(cfg: Mapping[str, Any], pipeline: Any) -> None:
     """Raise ConfigError if parts run together, although one misreads what the other gives."""
     if size := get_probe_size(cfg):
-        misfit = find_misfit(cfg, size, pipeline)
+        misfit = find_misfit(cfg, size, model=pipeline)
         if misfit is not None and misfit.is_silent:
             raise _with_advice(misfit)
 

@@ -14,15 +14,16 @@ from registry.training.runner import Interrupted
 from tests.support.runs import CONFIG, SHORTEST, write_config
 from zoo.cli import main
 from zoo.reports.result_tables import comparison_tables, label_free_agreement, plot_settings
-from zoo.training import sweep
 from zoo.training.compare import CompareResult
+from zoo.training.comparison import budget, execution
+from zoo.training.comparison.runs import parse_grid, plan_runs
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
 
 
 def test_every_value_between_commas_is_a_choice_and_a_list_has_brackets():
     words = ["a=1e-3,2", "b=(8,4),[16]", "c='x,y',z", "d=true", "e={'type': 'f', 'g': 1},none"]
-    assert sweep.parse_grid(words) == {
+    assert parse_grid(words) == {
         "a": [0.001, 2],
         "b": [[8, 4], [16]],
         "c": ["x,y", "z"],
@@ -31,21 +32,21 @@ def test_every_value_between_commas_is_a_choice_and_a_list_has_brackets():
     }
     for wrong in ("a", "a=", "a=1,,2"):
         with pytest.raises(ConfigError, match="must have the form key=value,value"):
-            sweep.parse_grid([wrong])
+            parse_grid([wrong])
 
 
 def test_runs_are_all_combinations(tmp_path):
-    found = sweep.plan_runs(["one.py", "two.py"], tmp_path, 1, ["train.lr=1,2"], 3)
+    found = plan_runs(["one.py", "two.py"], tmp_path, 1, ["train.lr=1,2"], 3)
     assert len(found) == 12
     assert len({plan.group for plan in found}) == 4
     assert found[0].name == "one_lr=1_seed=0"
     assert found[-1].options == {"train.lr": 2, "train.seed": 2}
     with pytest.raises(ConfigError, match="the same name"):
-        sweep.plan_runs(["one.py", "one.py"], tmp_path, 1)
+        plan_runs(["one.py", "one.py"], tmp_path, 1)
 
 
 def row(protocol, value, baselines=(), higher=False, **extra):
-    fields = {"unit": "%", "interval": [value, value], "n": 1, "extra": extra}
+    fields = {"metric": protocol, "unit": "%", "interval": [value, value], "n": 1, "extra": extra}
     known = dict.fromkeys(baselines, 1.0)
     return {"protocol": protocol, "value": value, "baselines": known, **fields} | {
         "higher_is_better": higher
@@ -120,7 +121,7 @@ def test_given_settings_are_kept(tmp_path):
 @pytest.mark.slow
 def test_all_seeds_get_the_same_length_under_a_changing_load(tmp_path, monkeypatch):
     step_times = iter([20, 30, 60])
-    monkeypatch.setattr(sweep, "_measure_step_time", lambda *_: next(step_times))
+    monkeypatch.setattr(budget, "_measure_step_time", lambda *_: next(step_times))
     config = write_config(tmp_path, text=SHORTEST)
     arguments = {"minutes": np.float32(1), "out": tmp_path / "out"}
     for seeds in np.arange(2, 4):
@@ -174,14 +175,14 @@ def test_a_comparison_is_resumed_and_finished_runs_are_kept(tmp_path, monkeypatc
         "--out",
         "o",
     ]
-    scored = sweep.score_without_labels
+    scored = execution.score_without_labels
 
     def stopped(pipeline, cfg, *rest):
         if cfg["train"]["lr"] == 1e-4:
             raise Interrupted(tmp_path / "last.pth")
         return scored(pipeline, cfg, *rest)
 
-    monkeypatch.setattr(sweep, "score_without_labels", stopped)
+    monkeypatch.setattr(execution, "score_without_labels", stopped)
     assert main(words) == 130
     first, second = (tmp_path / f"o/tiny_lr={lr}" for lr in ("0.001", "0.0001"))
     kept = [(first / "result.json").stat().st_mtime_ns, (second / "plan.json").stat().st_mtime_ns]
@@ -189,7 +190,7 @@ def test_a_comparison_is_resumed_and_finished_runs_are_kept(tmp_path, monkeypatc
     assert not (second / "result.json").exists()
     assert not (tmp_path / "o/compare.html").exists()
 
-    monkeypatch.setattr(sweep, "score_without_labels", scored)
+    monkeypatch.setattr(execution, "score_without_labels", scored)
     assert main(words) == 0
     assert "\nlower is better: direct (% of image), " in capsys.readouterr().out
     assert kept == [
@@ -220,12 +221,15 @@ def test_what_a_run_starts_from_is_trained_within_its_time(tmp_path, monkeypatch
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("zoo.evaluation.label_free_scores.MAX_FRAMES", 6)
     monkeypatch.setattr("components.hooks.summary.write_gif", lambda *_, **__: None)
-    monkeypatch.setattr(sweep, "_measure_step_time", lambda cfg, plan: 0.1)
+    monkeypatch.setattr(budget, "_measure_step_time", lambda cfg, plan: 0.1)
     write_config(tmp_path)
     text = CONFIG.replace("iterations=16", 'init=dict(pipeline="tiny"), iterations=8')
     write_config(tmp_path, "later.py", text)
     (result,) = zoo.compare(["later.py"], out="o", minutes=0.02).runs
-    saved = (tmp_path / f"o/later/{name}/config.json" for name in ("tiny", "run"))
+    saved = [
+        *tmp_path.glob("o/first_stages/*/tiny/config.json"),
+        tmp_path / "o/later/run/config.json",
+    ]
     first, later = (json.loads(file.read_text())["train"] for file in saved)
     assert (first["iterations"], later["iterations"]) == (8, 4)
     assert first["lr_factors"] == [[2, 1.0], [8, 0.1]]
@@ -235,7 +239,7 @@ def test_what_a_run_starts_from_is_trained_within_its_time(tmp_path, monkeypatch
 @pytest.mark.slow
 def test_the_seeds_of_a_grid_get_one_length_and_each_config_its_own(tmp_path, monkeypatch):
     step_times = iter([20, 60])
-    monkeypatch.setattr(sweep, "_measure_step_time", lambda *_: next(step_times))
+    monkeypatch.setattr(budget, "_measure_step_time", lambda *_: next(step_times))
     file = write_config(tmp_path, text=SHORTEST)
     configs = [load_config(file), load_config(file, {"train.iterations": 1})]
     found = zoo.compare(configs, grid={"train.seed": {4, 8}}, minutes=1, out=tmp_path / "out")
@@ -244,5 +248,5 @@ def test_the_seeds_of_a_grid_get_one_length_and_each_config_its_own(tmp_path, mo
 
 def test_a_grid_takes_any_iterable(tmp_path):
     grid = {"a": np.float32([0.1, 0.2]), "b": iter([Path("x")]), "c": "text"}
-    names = [run.name for run in sweep.plan_runs(["one.py"], tmp_path, 1, grid)]
+    names = [run.name for run in plan_runs(["one.py"], tmp_path, 1, grid)]
     assert names == ["one_a=0.1_b=x_c=text", "one_a=0.2_b=x_c=text"]

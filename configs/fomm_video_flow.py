@@ -1,0 +1,59 @@
+"""FOMM with the optical flow loss of Lee et al., small, on your own videos; CPU is enough to try.
+
+Paper: Lee et al., Unsupervised Landmark Detection for Video Generation. It has no results on such
+videos, and publishes neither code nor settings. The model and the other losses are fomm_video.py's.
+Expects data/video, as fomm_video.py says. Sources are 2, 4 or 8 frames before their targets, and
+OpenCV's DIS estimates the flow between them. For a score, labelled frames in data/labelled, as
+factorized_video.py says. Without the flow loss, on the same pairs: --cfg-options losses.flow=None
+Text differs: the loss compares the model's own motion with the flow, and so needs no RAFT. The
+paper's second loss, on features around the landmarks, is left out; fomm_vox_flow.py has both.
+The perceptual loss downloads ResNet-18 once (47 MB). Hardware: 2 CPU cores or a GPU.
+"""
+
+_base_ = "fomm_video.py"
+
+losses = dict(flow=dict(type="losses/flow_agreement", weight=5.0, warmup=100))
+data = dict(
+    _delete_=True,
+    train=dict(
+        type="datasets/flow_pairs",
+        frame_dataset=dict(type="datasets/frames", root="data/video", image_size=_base_.image_size),
+        gaps=(2, 4, 8),
+        flow="dis",
+        stride=4,
+    ),
+    fit=dict(
+        type="datasets/frames",
+        root="data/labelled",
+        image_size=_base_.image_size,
+        half="first",
+        labelled_only=True,
+        pair="same",
+    ),
+    test=dict(
+        type="datasets/frames",
+        root="data/labelled",
+        image_size=_base_.image_size,
+        half="second",
+        labelled_only=True,
+        pair="same",
+    ),
+    optional=("fit", "test"),
+    transforms=[
+        dict(type="transforms/flip_pair", time=False),
+        dict(
+            type="transforms/color_jitter",
+            brightness=0.1,
+            contrast=0.1,
+            saturation=0.1,
+            hue=0.1,
+            pair=True,
+        ),
+        dict(
+            type="transforms/second_view",
+            padding="reflection",
+            driving_warp=dict(type="warps/tps_l1"),
+        ),
+    ],
+)
+evaluate = dict(_delete_=True, metrics=dict(regression=dict(type="metrics/regression")))

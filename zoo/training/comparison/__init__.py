@@ -1,0 +1,1 @@
+"""The parts of ``compare``: its runs, their data, their lengths and their training."""

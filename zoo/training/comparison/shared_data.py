@@ -1,0 +1,217 @@
+"""Give all configs of a comparison the same clips, poses and labelled test frames."""
+
+import glob
+import os
+import warnings
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+import numpy as np
+
+from components.datasets.frames import Frames
+from components.datasets.poses import Poses
+from registry.build import build
+from registry.composition.misfit import get_node
+from registry.config.data_override import locate_data
+from registry.config.files import read_config
+from registry.config.loaded import ConfigRef, source_file
+from registry.config.loader import load_config
+from registry.config.locations import locate_config
+from registry.errors import ConfigError
+from registry.findings import Finding
+from registry.framing import unwrap_node
+from registry.type_aliases import PathLike
+from registry.wording import format_count, list_some
+
+TEST_SHARE = 0.3  # of the labelled clips
+SHARED_METRIC = {"type": "metrics/regression"}  # suits discovered and named points alike
+DIRECT_METRIC = "metrics/keypoint_error"
+SCORING_KEYS = ("data.fit", "data.test", "evaluate")
+FRAME_ARGUMENTS = ("type", "root", "image_size", "fit", "crop")  # scored frames are made alike
+PLACEMENT_KEYS = ("data.prior.size", "data.prior.fit")
+PROBE_SIZE = 8  # only the names and sizes of the frames are needed
+OUTLIER_SHARE = 0.01  # of the points of the poses, on either side
+MAX_OVERHANG = 0.1  # of a frame's side; a hand may leave the picture
+
+
+@dataclass(frozen=True)
+class SharedData:
+    """The data of all runs.
+
+    Attributes:
+        source: the argument ``data`` of :func:`registry.config.loader.load_config`.
+        train, fit, test: further arguments of these ``datasets/frames``; empty without labels.
+        label_names: the names of the labelled keypoints.
+        prior: arguments of ``datasets/poses``, for the configs that have one; empty without poses.
+        notes: what was chosen for the user.
+    """
+
+    source: PathLike | None = None
+    train: Mapping[str, Any] = field(default_factory=dict)
+    fit: Mapping[str, Any] = field(default_factory=dict)
+    test: Mapping[str, Any] = field(default_factory=dict)
+    label_names: Sequence[str] = ()
+    prior: Mapping[str, Any] = field(default_factory=dict)
+    notes: Sequence[Finding] = ()
+
+    def load_config(self, config: ConfigRef, options: Mapping[str, Any]) -> dict[str, Any]:
+        """Return a resolved config on these data; the user's ``options`` have the last word."""
+        own = {f"data.train.{name}": value for name, value in self.train.items()}
+        if self.prior and takes_poses(config):
+            own |= {f"data.prior.{name}": value for name, value in self.prior.items()}
+            if any(key in options for key in PLACEMENT_KEYS):
+                own = {key: value for key, value in own.items() if key not in PLACEMENT_KEYS}
+        if not self.test:
+            return load_config(config, {**own, **options}, data=self.source)
+        scoring = {key: value for key, value in options.items() if key.startswith(SCORING_KEYS)}
+        others = {key: value for key, value in options.items() if key not in scoring}
+        cfg = load_config(config, {**own, **others}, data=self.source)
+        return load_config(self._with_scoring(cfg), scoring)
+
+    def _with_scoring(self, cfg: dict[str, Any]) -> dict[str, Any]:
+        frames = unwrap_node(cfg["data"]["train"])
+        frames = {name: frames[name] for name in FRAME_ARGUMENTS if name in frames}
+        data = {key: value for key, value in cfg["data"].items() if key not in ("val", "optional")}
+        cfg["data"] = {**data, "fit": {**frames, **self.fit}, "test": {**frames, **self.test}}
+        metrics = {"regression": SHARED_METRIC}
+        if set(cfg.get("keypoint_names") or ()) & set(self.label_names):
+            metrics["direct"] = {"type": DIRECT_METRIC}
+        cfg["evaluate"] = {"metrics": metrics}
+        return cfg
+
+
+def takes_poses(config: ConfigRef) -> bool:
+    """Return whether a config learns from a file of poses."""
+    if not isinstance(config, Mapping):
+        is_path = isinstance(config, (str, os.PathLike))
+        config = read_config(locate_config(config if is_path else source_file(config)), {})
+    return bool(get_node(config, "data.prior.type") == "datasets/poses")
+
+
+def share_data(
+    data: PathLike | None, labels: PathLike | None, poses: PathLike | None, needs_poses: bool
+) -> SharedData:
+    """Choose the test frames, and keep them and their poses out of the training.
+
+    Args:
+        data, labels, poses: as for :func:`zoo.compare`.
+        needs_poses: a config learns from poses.
+
+    Raises:
+        ConfigError: a file cannot be read, or would not be used.
+    """
+    if poses is not None and not needs_poses:
+        raise ConfigError(
+            "--poses: none of these configs learns from poses. Add keypointgan_video, or leave "
+            "them out."
+        )
+    if labels is None and poses is None:
+        return SharedData(data)
+    if data is None or locate_data(data) is not None:
+        raise ConfigError(
+            "--labels and --poses need the clips that they are for. Give their folder, a video or "
+            "a prepared set as --data."
+        )
+    node = {"type": "datasets/frames", "root": os.path.expanduser(data), "image_size": PROBE_SIZE}
+    labelled: dict[str, Any] = {}
+    if labels is not None:
+        labelled = {"annotations": os.path.expanduser(labels), "labelled_only": True}
+    labelled["pair"] = "same"
+    frames = _build_quietly({**node, **labelled}, "--labels" if labels else "--data")
+
+    notes: list[Finding] = []
+    splits: dict[str, Any] = {}
+    scored: list[str] = []
+    if labels is not None:
+        train, test, scored, note = _hold_out(frames)
+        splits = {"train": train, "fit": labelled | train, "test": labelled | test}
+        notes.append(note)
+    prior: dict[str, Any] = {}
+    if needs_poses:
+        if poses is None:
+            message = "without --poses, the labels of the training frames serve as unpaired poses"
+            notes.append(Finding("labels_as_poses", message, "note"))
+        prior = {"source": os.path.expanduser(poses or str(labels)), "exclude": scored}
+        placement, remarks = _place_poses(prior, frames)
+        prior |= placement
+        notes += remarks
+    return SharedData(data, label_names=frames.keypoint_names, prior=prior, notes=notes, **splits)
+
+
+def _build_quietly(node: Mapping[str, Any], flag: str) -> Any:
+    with warnings.catch_warnings(action="ignore"):  # each run gives these again
+        return build(dict(node), flag, "datasets")
+
+
+def _hold_out(frames: Frames) -> tuple[dict[str, Any], dict[str, Any], list[str], Finding]:
+    """Return the arguments that select the training and the test frames, their names, and a note.
+
+    Whole clips are held out, since neighbouring frames are nearly equal. They are the last by name,
+    so that the clips of one individual, if they are named after it, stay together.
+    """
+    source = frames.frame_source()
+    starts = np.cumsum(source.lengths) - source.lengths
+    clips = np.searchsorted(starts, source.labelled, side="right") - 1
+    names = [source.name(clip) for clip in np.unique(clips).tolist()]
+    if len(names) > 1:
+        held_out = names[-max(round(TEST_SHARE * len(names)), 1) :]
+        patterns = list(map(glob.escape, held_out))
+        note = Finding(
+            "held_out_clips",
+            "scored on the last {count} with labels, which no run learns from: {clips}",
+            "note",
+            count=format_count(len(held_out), "clip"),
+            clips=list_some(held_out),
+        )
+        scored = [name.rpartition("/")[2] for name in held_out]
+        return {"exclude": patterns}, {"include": patterns}, scored, note
+
+    clip = int(clips[0])
+    numbers = source.labelled - starts[clip]
+    later = numbers[numbers >= (source.lengths[clip] + 1) // 2].tolist()
+    if len(later) in (0, len(numbers)):
+        raise ConfigError(
+            f"--labels: all labelled frames lie in one half of '{names[0]}'. A score is fitted on "
+            "some frames and measured on others, so label both halves, or another clip."
+        )
+    message = "scored on the second half of {clip}; the runs learn from the first half of each clip"
+    note = Finding("held_out_half", message, "note", clip=names[0])
+    scored = [f"{names[0]}/{source.frame_name(clip, number)}" for number in later]
+    return {"half": "first"}, {"half": "second"}, scored, note
+
+
+def _place_poses(prior: Mapping[str, Any], frames: Frames) -> tuple[dict[str, Any], list[Finding]]:
+    """Return the arguments that place poses whose file has no image size, and a note on them."""
+    poses: Poses = _build_quietly({"type": "datasets/poses", **prior, "fit": "box"}, "--poses")
+    placement = poses.get_placement()
+    if placement.sizes[placement.units == "pixels"].all():
+        return {}, []
+    sizes = [frames.size(indices[0]) for _, indices in frames.clip_ranges()]
+    choices, counts = np.unique(np.round(sizes).astype(int), axis=0, return_counts=True)
+    size = choices[counts.argmax()]
+    points = placement.xy.reshape(-1, 2) / size
+    low, high = np.quantile(points, (OUTLIER_SHARE, 1 - OUTLIER_SHARE), axis=0)
+    is_inside = (low > -MAX_OVERHANG).all() and (high < 1 + MAX_OVERHANG).all()
+    # The poses of smaller pictures would all lie in the upper left corner.
+    if is_inside and (high > 0.5).all() and frames.crop_scale is None:
+        message = "the poses' file has no image size, so that of the clips is taken: {size}"
+        note = Finding("pose_size", message, "note", size=f"{size[0]} x {size[1]}")
+        return {"size": size.tolist()}, [note]
+    message = (
+        "the poses' file has no image size, and that of the clips does not suit it, so each pose "
+        "gets a random size and place. To keep them, add --cfg-options CONFIG:data.prior.size=W,H"
+    )
+    return {"fit": "box"}, [Finding("poses_in_boxes", message, "note")]
+
+
+def share_a_metric(configs: Sequence[dict[str, Any]]) -> None:
+    """If configs have no metric in common, give one's regression to the others, in place."""
+    metrics = [get_node(cfg, "evaluate.metrics") or {} for cfg in configs]
+    if set.intersection(*map(set, metrics)):
+        return
+    named = (item for each in metrics for item in each.items())
+    shared = next(({k: v} for k, v in named if v["type"] == SHARED_METRIC["type"]), {})
+    for cfg, own in zip(configs, metrics):
+        if own and get_node(cfg, "data.fit") and get_node(cfg, "data.test"):
+            cfg["evaluate"]["metrics"] = shared | own
