@@ -28,10 +28,11 @@ from components.data.poses.sides import (
     have_similar_mean,
     mirror_poses,
 )
-from components.data.poses.sources import drop_frames, find_pose_files, join_poses, read_pose_files
+from components.data.poses.sources import find_pose_files, join_poses, read_pose_files
 from components.data.store.reader import FrameStore, is_prepared, prepare_hint, read_prepared
 from components.data.synthetic.arguments import check_choices
 from components.datasets.frames import Frames
+from components.ops.stats.aggregate import clip_name
 from registry.data.map_style import MapStyleDataset
 from registry.errors import prefix_errors
 from registry.findings import Finding, warn, with_origin
@@ -51,8 +52,8 @@ class Poses(MapStyleDataset):
             a folder of them), DeepLabCut, SLEAP, imglab, OpenPose, or landmarks as JSON or .npy.
             Several make one prior: give a list, their folder, or a pattern such as "poses/*.csv".
         split: use this split of a prepared set, such as "prior".
-        exclude: leave out the poses of these clips or frames, such as "walk" or "walk/12", because
-            they are scored. Folders above a clip, suffixes and leading zeros do not count.
+        exclude: leave out the poses of these frames, as their file names them ("walk/12"), or of
+            all frames in these folders or videos ("walk").
         midpoints: keypoints to add, each (name, first, second): ("neck", "left_shoulder",
             "right_shoulder").
         select: names or positions of the keypoints to keep, in this order; all if empty.
@@ -242,7 +243,7 @@ class Poses(MapStyleDataset):
         files = find_pose_files(sources, remarks)
         tables = list(read_pose_files(files, lambda file: self._read(file, split), remarks))
         if exclude:
-            tables = [(file, drop_frames(labels, exclude)) for file, labels in tables]
+            tables = [(file, _drop_frames(labels, exclude)) for file, labels in tables]
         self.source_files = [file for file in files if file.is_file()]
         self._has_crops = all(is_prepared(f) and not FrameStore(f).has_whole_frames for f in files)
         parts, pose_units = {}, []
@@ -326,6 +327,11 @@ class Poses(MapStyleDataset):
     def keypoints(self, index: int) -> Array:
         """Return pose `index`, (K, 2) float32 in normalized coordinates."""
         return self._poses[index].copy()
+
+
+def _drop_frames(labels: Labels, names: tuple[str, ...]) -> Labels:
+    dropped, frames = set(names), enumerate(labels.files)
+    return labels.select([row for row, f in frames if dropped.isdisjoint((f, clip_name(f)))])
 
 
 def _add_midpoints(

@@ -30,7 +30,7 @@ from registry.errors import ConfigError
 OPTION_PREFIX = "origins."
 DATA_ROOT_KEYS = ("data.train.root", "data.train.frame_dataset.root")
 # They say which frames a dataset reads, and how these become images.
-FRAME_ARGUMENTS = ("root", "split", "include", "exclude", "crop", "fit")
+FRAME_ARGUMENTS = ("root", "split", "include", "exclude", "half", "crop", "fit")
 CHECKPOINT_SUFFIX = ".pth"
 PLAIN_NAME = re.compile(r"\w[\w.-]*")  # only such a name can be a folder beside the work dir
 

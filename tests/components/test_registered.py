@@ -393,7 +393,7 @@ def test_a_sound_part_passes(registered):
     report = registry.check(name, width=2)
     steps = ("form", "forward", "backward", "saving and loading", "bfloat16 autocast", "float64")
     assert report.checks == steps
-    assert repr(report) == f"{name}: ok, 6 checks: {', '.join(steps)}"
+    assert repr(report).splitlines()[0] == f"{name}: ok, 6 checks: {', '.join(steps)}"
 
 
 @pytest.mark.slow

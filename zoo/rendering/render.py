@@ -2,6 +2,7 @@
 
 import base64
 from collections.abc import Iterable, Mapping
+from copy import deepcopy
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -61,6 +62,19 @@ class Render(np.ndarray):
     def __array_finalize__(self, original: Any) -> None:
         self.fps = getattr(original, "fps", DEFAULT_FPS)
 
+    def copy(self, order: Any = "C") -> Render:
+        """Return a copy, which unlike a slice keeps ``times`` and ``about``."""
+        return _restore(np.array(self, order=order), vars(self))
+
+    def __copy__(self) -> Render:
+        return self.copy()
+
+    def __deepcopy__(self, memo: Any) -> Render:
+        return _restore(np.array(self), deepcopy(vars(self), memo))
+
+    def __reduce_ex__(self, protocol: Any) -> Any:
+        return _restore, (np.asarray(self), vars(self))
+
     def __array_wrap__(self, array: Any, context: Any = None, return_scalar: bool = False) -> Any:
         """Return plain arrays and numbers from arithmetic, since these are no pictures."""
         return array[()] if return_scalar else array.view(np.ndarray)
@@ -95,6 +109,12 @@ class Render(np.ndarray):
             write_clip(file, frames, self.fps, times=self.times, inputs=())
             video = base64.b64encode(file.read_bytes()).decode()
         return f'<video controls autoplay loop muted src="data:video/mp4;base64,{video}"></video>'
+
+
+def _restore(pixels: Image, attributes: Mapping[str, Any]) -> Render:
+    render = pixels.view(Render)
+    vars(render).update(attributes)
+    return render
 
 
 def _shrink(picture: Image, side: int) -> Image:

@@ -12,15 +12,16 @@ from typing import Any
 import numpy as np
 
 from components.metrics._base import KeypointScore
-from components.ops.stats.aggregate import summarize
+from components.ops.stats.aggregate import clip_name, summarize
 from registry.evaluation.results_table import RIDGE_KEY
 from zoo.formatting import format_number, to_json
 from zoo.reports.html_pages import Table
 
 FRAME_SCORES_FILE = "frame_scores.json"
+MIN_CLIPS = 5  # fewer are cut into so many stretches
 EXPLANATION = (
     "Each difference is measured on the same test frames. Its interval covers the choice of the "
-    "test clips, but not the luck of a training; --seeds shows that."
+    "test clips, or of stretches of a few, but not the luck of a training; --seeds shows that."
 )
 
 
@@ -87,7 +88,10 @@ def _subtract(
         differences = values[:, 0] - values[:, 1]  # (seeds, frames)
         is_scored = np.isfinite(differences).all(axis=0)
         differences = differences[:, is_scored]
-        summary = summarize(differences.mean(axis=0), np.array(first["frames"])[is_scored].tolist())
+        names = np.array(first["frames"])[is_scored].tolist()
+        if len(set(map(clip_name, names))) < MIN_CLIPS:  # neighbouring frames are not independent
+            names = [f"{index * MIN_CLIPS // len(names)}/" for index in range(len(names))]
+        summary = summarize(differences.mean(axis=0), names)
         yield {
             "score": score,
             "higher_is_better": first["higher_is_better"],

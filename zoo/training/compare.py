@@ -110,8 +110,9 @@ def compare(
             factorized paper, of KeypointGAN and of Lee et al., in their configs for clips.
         data: for all runs, as for :func:`zoo.train`.
         labels: a file with keypoints in some frames of ``data``, on which all runs are scored. The
-            last 30 % of the labelled clips are the test set, and no run learns from them. Of a
-            single labelled clip, it is the second half.
+            last 30 % of the labelled clips are the test set, with all others of their individuals
+            (``ann_1``, ``ann_2``), and no run learns from them. Of a single labelled clip, it is
+            the second half.
         poses: a file or folder of poses, for the configs that learn from them; by default
             ``labels``. Those of the test set are left out.
         ablate: also train each config without these parts, if it has them: ``background``,

@@ -5,7 +5,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import islice
-from pathlib import Path, PureWindowsPath
+from pathlib import Path
 
 import numpy as np
 
@@ -20,9 +20,7 @@ from components.data.formats.yolo import is_yolo
 from components.data.media.damaged_images import describe_damage
 from components.data.media.files import is_image, is_video, natural_sort_key
 from components.data.media.skipped_files import MAX_LISTED_FILES, describe_skipped
-from components.data.sources.label_matching import strip_suffixes
 from components.data.store.database import is_prepared
-from components.ops.stats.aggregate import split_frame_number
 from registry.findings import Finding
 from registry.io.folders import LeftOut
 
@@ -124,24 +122,6 @@ def read_pose_files(
     remarks += map(describe_damage, islice(damaged.errors.values(), MAX_LISTED_FILES))
     if len(damaged.errors) > MAX_LISTED_FILES:
         remarks.append(f"left out: {len(damaged.errors) - MAX_LISTED_FILES} more damaged files")
-
-
-def drop_frames(labels: Labels, names: Sequence[str]) -> Labels:
-    """Return the poses that belong to none of these clips (``walk``) and frames (``walk/12``)."""
-    dropped = {_identify_frame(name) for name in names if "/" in name}
-    dropped |= {("", frame) for _, frame in dropped}  # a file of one clip need not name it
-    clips = {strip_suffixes(name) for name in names if "/" not in name}
-    frames = map(_identify_frame, labels.files)
-    return labels.select(
-        [row for row, frame in enumerate(frames) if frame not in dropped and frame[0] not in clips]
-    )
-
-
-def _identify_frame(name: str) -> tuple[str, int | str]:
-    """Return the clip in a frame's name, and the frame's number or else its own name."""
-    path = PureWindowsPath(name)  # it takes both kinds of slash
-    numbered = split_frame_number(path.name)
-    return strip_suffixes(path.parent.name), numbered[1] if numbered else strip_suffixes(path.name)
 
 
 def join_poses(parts: Mapping[str, Labels], remarks: list[str]) -> Labels:

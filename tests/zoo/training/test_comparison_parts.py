@@ -2,6 +2,8 @@
 
 import csv
 import json
+import shutil
+from itertools import product
 from pathlib import Path
 
 import numpy as np
@@ -60,6 +62,8 @@ def frame_names(dataset):
 def test_no_run_learns_from_a_test_clip(config, clips, tmp_path):
     labels = write_table(tmp_path / "labels.csv", NAMES)
     cfg = share_data(clips, labels, None, True).load_config(config, {"image_size": 32})
+    fewer = share_data(clips, labels, None, True).load_config(config, {"data.train.exclude": "bea"})
+    assert {name[:3] for name in frame_names(build_split(fewer, "train"))} == {"ann", "cyd"}
     learned, fitted, scored = (
         {name.partition("/")[0] for name in frame_names(build_split(cfg, split))}
         for split in ("train", "fit", "test")
@@ -82,6 +86,22 @@ def test_the_poses_lack_the_test_clips_and_size_both_stages(name, clips, tmp_pat
         np.testing.assert_allclose(prior.keypoints(0), PUPPETS.keypoints(2 * LENGTH), atol=1e-5)
         assert stage["model"]["bottleneck"]["encoder"]["out_channels"] == count
         assert {*np.ravel(stage["model"]["rasterizer"]["edges"])} == {*range(count)}
+
+
+def test_an_individual_is_held_out_with_all_its_clips_and_poses(clips, tmp_path):
+    """The folders of all individuals hold the same names, and the labels have another case."""
+    rows = []
+    for folder, take in product(("ann", "bea", "cyd", "dan"), ("walk", "run")):
+        (tmp_path / "all" / folder).mkdir(parents=True, exist_ok=True)
+        shutil.copy(clips / "bea.mp4", tmp_path / "all" / folder / f"{take}.mp4")
+        if (folder, take) != ("dan", "run"):
+            name = f"{folder.title()}/{take}/{{t}}"
+            header, *own = write_table(tmp_path / "a.csv", ["bea"], name=name).read_text().split()
+            rows += own
+    (labels := tmp_path / "labels.csv").write_text("\n".join([header, *rows]))
+    cfg = share_data(tmp_path / "all", labels, None, True).load_config("keypointgan_video", {})
+    assert {name[:3] for name in frame_names(build_split(cfg, "train"))} == {"ann", "bea"}
+    assert len(build_split(cfg, "prior")) == 4 * LENGTH
 
 
 def test_a_single_labelled_clip_is_split_in_time(clips, tmp_path):

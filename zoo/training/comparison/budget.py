@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from components.hooks.stopwatch import TimingFinished
+from registry.composition.misfit import get_node
 from registry.config.loader import load_config
 from registry.data.digests import check_finished_run
 from registry.errors import ConfigError, RunError
@@ -70,9 +71,20 @@ def discard_outdated_scores(run: SweepRun) -> None:
     if not (plan_file := run.folder / "plan.json").is_file():
         return
     plan, cfg = read_plan(plan_file), json.loads(json.dumps(run.load_config()))
-    if any(plan["config"].get(section) != cfg.get(section) for section in ("data", "evaluate")):
+    is_changed = any(plan["config"].get(key) != cfg.get(key) for key in ("data", "evaluate"))
+    # Earlier releases have stored no digest, nor the scores of each frame.
+    if is_changed or plan.get("labels") != _digest_labels(cfg):
         (run.folder / "result.json").unlink(missing_ok=True)
-        write_json(plan_file, {**plan, "config": cfg, "release": provenance.RELEASE})
+        write_json(plan_file, plan | _describe_config(cfg))
+
+
+def _describe_config(cfg: Config) -> dict[str, Any]:
+    return {"config": cfg, "labels": _digest_labels(cfg), "release": provenance.RELEASE}
+
+
+def _digest_labels(cfg: Config) -> list[str]:
+    files = (get_node(cfg, f"data.{split}.annotations") for split in ("fit", "test"))
+    return [provenance.digest_files([file]) for file in files if file and Path(file).is_file()]
 
 
 def collect_stages(cfg: Config, name: str = MAIN_STAGE) -> dict[str, Config]:
@@ -105,7 +117,7 @@ def get_plan(run: SweepRun) -> dict[str, Any]:
             "given": run.given,
             "iterations": _find_lengths(run, paces),
         }
-        plan |= {"config": run.load_config(), "release": provenance.RELEASE}
+        plan |= _describe_config(run.load_config())
         write_json(run.folder / "plan.json", plan)
     return plan
 
@@ -135,7 +147,7 @@ def _scale(iterations: int, factor: float) -> int:
 def _find_planned_stages(run: SweepRun, stages: Mapping[str, Config]) -> dict[str, int]:
     """Return the lengths that other runs have given to equal first stages, which are shared."""
     lengths: dict[str, int] = {}
-    for plan in _read_plans(sorted(run.folder.parent.iterdir())):
+    for plan in _read_plans(run.all_folders):
         if plan["seconds"] != run.seconds or STEPS_KEY in plan["given"]:
             continue
         for name, theirs in collect_stages(plan["config"]).items():

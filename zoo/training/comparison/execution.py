@@ -70,6 +70,8 @@ def _train_and_score(run: SweepRun) -> dict[str, Any]:
 
 def _train_first_stages(cfg: Mapping[str, Any], work_dir: Path, out: Path) -> Path:
     """Train the configs that a run starts from, unless another run has; return their folder."""
+    if any((work_dir.parent / name).is_dir() for name in cfg.get("origins", {})):
+        return work_dir.parent  # where releases before 0.11.0 have trained them, for each run
     digests = "".join(map(digest_settings, cfg.get("origins", {}).values()))
     root = out / FIRST_STAGES_DIR / hashlib.sha256(digests.encode()).hexdigest()[:DIGEST_LENGTH]
     if digests and not (work_dir / "last.pth").is_file():

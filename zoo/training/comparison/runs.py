@@ -48,6 +48,7 @@ class SweepRun:
         is_ablation: its switch takes a part out, so that it is no slower than that group.
         cfg: its resolved config, after :func:`resolve_runs`.
         family: the folders of the runs that get its length: all its seeds, with their switches.
+        all_folders: those of all runs, with which it may share a first stage.
         timed: the configs of that family whose speed decides the length.
         given: the keys of the schedule that the user has set, such as ``train.iterations``.
         full_length: the number of steps that its config's file has.
@@ -66,6 +67,7 @@ class SweepRun:
     is_ablation: bool = False
     cfg: dict[str, Any] | None = None
     family: Sequence[Path] = ()
+    all_folders: Sequence[Path] = ()
     timed: Sequence[Mapping[str, Any]] = ()
     given: Sequence[str] = ()
     full_length: int = 0
@@ -324,6 +326,7 @@ def resolve_runs(runs: Sequence[SweepRun]) -> list[SweepRun]:
                 config=_source_of(run.config),
                 cfg=dict(cfg),
                 family=[each.folder for each, _ in family],
+                all_folders=[each.folder for each in runs],
                 timed=list(map(dict, timed)),
                 given=sorted(given[run.title]),
                 full_length=_read_schedule(cfg).get("iterations", cfg["train"]["iterations"]),

@@ -2,29 +2,40 @@
 
 import glob
 import os
+import re
 import warnings
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any
 
 import numpy as np
 
+from components.data.formats.detect_format import read_poses
+from components.data.poses.sources import find_pose_files
+from components.data.sources.label_matching import RecordingFrames, match_frames
+from components.data.store.reader import is_prepared, read_prepared
 from components.datasets.frames import Frames
 from components.datasets.poses import Poses
+from components.ops.stats.aggregate import clip_name
 from registry.build import build
 from registry.composition.misfit import get_node
 from registry.config.data_override import locate_data
 from registry.config.files import read_config
-from registry.config.loaded import ConfigRef, source_file
+from registry.config.loaded import ConfigRef
 from registry.config.loader import load_config
 from registry.config.locations import locate_config
 from registry.errors import ConfigError
 from registry.findings import Finding
 from registry.framing import unwrap_node
-from registry.type_aliases import PathLike
+from registry.type_aliases import Array, PathLike
 from registry.wording import format_count, list_some
 
 TEST_SHARE = 0.3  # of the labelled clips
+# Clips whose names differ only in this show one individual: ann/walk, ann/run; or ann_1, ann_2.
+LAST_WORD = r"/[^/]*$|[_#][^/_#]*$"
+MIN_INDIVIDUALS = 3  # with fewer, the shared part of the names means something else
 SHARED_METRIC = {"type": "metrics/regression"}  # suits discovered and named points alike
 DIRECT_METRIC = "metrics/keypoint_error"
 SCORING_KEYS = ("data.fit", "data.test", "evaluate")
@@ -57,11 +68,18 @@ class SharedData:
 
     def load_config(self, config: ConfigRef, options: Mapping[str, Any]) -> dict[str, Any]:
         """Return a resolved config on these data; the user's ``options`` have the last word."""
-        own = {f"data.train.{name}": value for name, value in self.train.items()}
-        if self.prior and takes_poses(config):
+        written, own = _read(config), {f"data.train.{k}": v for k, v in self.train.items()}
+        if "data.train.half" in own.keys() & options:
+            raise ConfigError("data.train.half: the second half is the test set. Leave it out.")
+        if self.prior and takes_poses(written):
             own |= {f"data.prior.{name}": value for name, value in self.prior.items()}
             if any(key in options for key in PLACEMENT_KEYS):
                 own = {key: value for key, value in own.items() if key not in PLACEMENT_KEYS}
+        options = dict(options)
+        for key in [key for key in own if key.endswith(".exclude")]:  # what is held out stays so
+            dataset = unwrap_node(get_node(written, key.removesuffix(".exclude")) or {})
+            theirs = options.pop(key, dataset.get("exclude")) or ()
+            own[key] = [*own[key], *([theirs] if isinstance(theirs, str) else theirs)]
         if not self.test:
             return load_config(config, {**own, **options}, data=self.source)
         scoring = {key: value for key, value in options.items() if key.startswith(SCORING_KEYS)}
@@ -83,10 +101,13 @@ class SharedData:
 
 def takes_poses(config: ConfigRef) -> bool:
     """Return whether a config learns from a file of poses."""
-    if not isinstance(config, Mapping):
-        is_path = isinstance(config, (str, os.PathLike))
-        config = read_config(locate_config(config if is_path else source_file(config)), {})
-    return bool(get_node(config, "data.prior.type") == "datasets/poses")
+    return bool(get_node(_read(config), "data.prior.type") == "datasets/poses")
+
+
+def _read(config: ConfigRef) -> Mapping[str, Any]:
+    if isinstance(config, (str, os.PathLike)):
+        return read_config(locate_config(config), {})
+    return config if isinstance(config, Mapping) else dict(config.to_dict())
 
 
 def share_data(
@@ -122,9 +143,8 @@ def share_data(
 
     notes: list[Finding] = []
     splits: dict[str, Any] = {}
-    scored: list[str] = []
     if labels is not None:
-        train, test, scored, note = _hold_out(frames)
+        train, test, first_held_out, note = _hold_out(frames)
         splits = {"train": train, "fit": labelled | train, "test": labelled | test}
         notes.append(note)
     prior: dict[str, Any] = {}
@@ -132,7 +152,10 @@ def share_data(
         if poses is None:
             message = "without --poses, the labels of the training frames serve as unpaired poses"
             notes.append(Finding("labels_as_poses", message, "note"))
-        prior = {"source": os.path.expanduser(poses or str(labels)), "exclude": scored}
+        prior = {"source": os.path.expanduser(poses or str(labels))}
+        if labels is not None:
+            root = Path(data).expanduser()
+            prior["exclude"] = _find_held_out_poses(prior["source"], frames, root, first_held_out)
         placement, remarks = _place_poses(prior, frames)
         prior |= placement
         notes += remarks
@@ -144,41 +167,70 @@ def _build_quietly(node: Mapping[str, Any], flag: str) -> Any:
         return build(dict(node), flag, "datasets")
 
 
-def _hold_out(frames: Frames) -> tuple[dict[str, Any], dict[str, Any], list[str], Finding]:
-    """Return the arguments that select the training and the test frames, their names, and a note.
+def _hold_out(frames: Frames) -> tuple[dict[str, Any], dict[str, Any], Array, Finding]:
+    """Return the arguments that select the training and the test frames, and a note on them.
 
-    Whole clips are held out, since neighbouring frames are nearly equal. They are the last by name,
-    so that the clips of one individual, if they are named after it, stay together.
+    The array (C,) has the frame of each clip from which on it is held out. Whole clips are, since
+    neighbouring frames are nearly equal, and with them all other clips of their individual.
     """
     source = frames.frame_source()
     starts = np.cumsum(source.lengths) - source.lengths
     clips = np.searchsorted(starts, source.labelled, side="right") - 1
-    names = [source.name(clip) for clip in np.unique(clips).tolist()]
-    if len(names) > 1:
-        held_out = names[-max(round(TEST_SHARE * len(names)), 1) :]
+    labelled, names = np.unique(clips).tolist(), source.names()
+    if len(labelled) > 1:
+        individuals = [re.sub(LAST_WORD, "", name) or name for name in names]
+        if len({individuals[clip] for clip in labelled}) < MIN_INDIVIDUALS:
+            individuals = names
+        last = {individuals[c] for c in labelled[-max(round(TEST_SHARE * len(labelled)), 1) :]}
+        last -= {individuals[labelled[0]]}
+        held_out = [name for name, individual in zip(names, individuals) if individual in last]
         patterns = list(map(glob.escape, held_out))
         note = Finding(
             "held_out_clips",
-            "scored on the last {count} with labels, which no run learns from: {clips}",
+            "no run learns from {count}, on whose labels all are scored: {clips}",
             "note",
             count=format_count(len(held_out), "clip"),
             clips=list_some(held_out),
         )
-        scored = [name.rpartition("/")[2] for name in held_out]
-        return {"exclude": patterns}, {"include": patterns}, scored, note
+        first_held_out = np.where(np.isin(names, held_out), 0, source.lengths)
+        return {"exclude": patterns}, {"include": patterns}, first_held_out, note
 
-    clip = int(clips[0])
-    numbers = source.labelled - starts[clip]
-    later = numbers[numbers >= (source.lengths[clip] + 1) // 2].tolist()
-    if len(later) in (0, len(numbers)):
+    middles, name = (source.lengths + 1) // 2, names[labelled[0]]
+    if len(set(source.labelled >= (starts + middles)[clips])) < 2:
         raise ConfigError(
-            f"--labels: all labelled frames lie in one half of '{names[0]}'. A score is fitted on "
+            f"--labels: all labelled frames lie in one half of '{name}'. A score is fitted on "
             "some frames and measured on others, so label both halves, or another clip."
         )
     message = "scored on the second half of {clip}; the runs learn from the first half of each clip"
-    note = Finding("held_out_half", message, "note", clip=names[0])
-    scored = [f"{names[0]}/{source.frame_name(clip, number)}" for number in later]
-    return {"half": "first"}, {"half": "second"}, scored, note
+    note = Finding("held_out_half", message, "note", clip=name)
+    return {"half": "first"}, {"half": "second"}, middles, note
+
+
+def _find_held_out_poses(
+    poses: str, frames: Frames, root: Path, first_held_out: Array
+) -> list[str]:
+    """Return the names that files of poses have for held-out frames, or for their whole clips."""
+    source = frames.frame_source()
+    recordings = [
+        RecordingFrames(root / name, name, [source.frame_name(clip, t) for t in range(length)])
+        for clip, (name, length) in enumerate(zip(source.names(), source.lengths))
+    ]
+    held_out, others = set[str](), set[str]()
+    for file in find_pose_files([poses], []):
+        # Poses of other recordings match nothing, and building them reports a damaged file.
+        with suppress(ValueError, OSError):
+            labels = read_prepared(str(file), None) if is_prepared(file) else read_poses(str(file))
+            matched = match_frames(
+                labels, file, recordings, "--poses", say=_ignore, is_partial=True
+            )
+            for name, (clip, t) in zip(labels.frames, np.asarray(matched.places).tolist()):
+                (held_out if clip >= 0 and t >= first_held_out[clip] else others).add(name)
+    mixed = {"", *map(clip_name, others)}
+    return sorted({name if clip_name(name) in mixed else clip_name(name) for name in held_out})
+
+
+def _ignore(line: str) -> None:
+    """Drop a remark on matching names, which only matters for labels."""
 
 
 def _place_poses(prior: Mapping[str, Any], frames: Frames) -> tuple[dict[str, Any], list[Finding]]:
