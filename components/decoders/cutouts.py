@@ -27,6 +27,7 @@ EDGE_GAIN = 2.5  # steepens the masks, which are enlarged from few cells
 MIN_ALPHA = 1e-4
 MIN_PIECE_SHARE = 0.3  # of a part's largest piece
 SHADOW_WIDTH = 3  # cells
+SKIRT = len(PARTS)  # its cutout follows those of the parts
 LOWER_ARMS = [*FOREARMS, *HANDS]
 IS_ON_TRUNK = [part.parent == TRUNK and index != TRUNK for index, part in enumerate(PARTS)]
 
@@ -79,7 +80,9 @@ class Cutouts(WarpingDecoder):
             whole = windows.square(0, 0, 1, source)
             opaque = F.pad(F.pad(source, (0, 0, 0, 0, 0, 1), value=1.0), (0, 0, 0, 0, 0, 1))
             return source, [[Cutout(picture, whole)] for picture in opaque.split(1)]
-        return source, [self._cut(picture[None], *own) for picture, *own in zip(source, *parts)]
+        skirts = parts.skirts or [None] * len(source)
+        rows = zip(source, parts.shown, parts.shapes, parts.windows, skirts)
+        return source, [self._cut(picture[None], *own) for picture, *own in rows]
 
     def decode(self, features: tuple[Tensor, list[Any]], motion: Motion) -> Tensor:
         """Return the moved parts (B, 4, H, W), given the result of `encode`."""
@@ -94,8 +97,14 @@ class Cutouts(WarpingDecoder):
             for part in order:
                 if (cutout := own.get(donors[row][part])) is not None:
                     _draw(image, cutout, affines[row, part])
+                if (skirt := own.get(SKIRT)) and part == max(THIGHS, key=order.index):
+                    _draw(image, skirt, motion.extra["skirt"][row].to(affines))
             images.append(image)
-        colours, alpha = torch.stack(images).split((3, 1), dim=1)
+        drawn = images[0][None] if len(images) == 1 else torch.stack(images)  # it may be large
+        colours, alpha = drawn.split((3, 1), dim=1)
+        if not drawn.requires_grad:
+            colours.div_(alpha.clamp_min(MIN_ALPHA)).clamp_(0, 1)
+            return drawn
         return torch.cat(((colours / alpha.clamp_min(MIN_ALPHA)).clamp(0, 1), alpha), dim=1)
 
     def deform(self, source: Tensor, motion: Motion) -> Tensor:
@@ -104,7 +113,9 @@ class Cutouts(WarpingDecoder):
         affines = need(motion, "extra.affines", PRODUCER)[:, 0].to(cells)
         return warp(source, torch.stack([windows.apply(each, cells) for each in affines]))
 
-    def _cut(self, picture: Tensor, shown: Tensor, shapes: Tensor, window: Tensor) -> list[Any]:
+    def _cut(
+        self, picture: Tensor, shown: Tensor, shapes: Tensor, window: Tensor, skirt: Tensor | None
+    ) -> list[Any]:
         cells = windows.apply(window, plane(shown.shape[1], shown.shape[2], like=shown))
         is_outside = (cells.abs() > 1).any(dim=-1)
         shown = shown * ~is_outside
@@ -128,7 +139,10 @@ class Cutouts(WarpingDecoder):
         on_thighs = shares[THIGHS].sum(dim=0) * ~is_outside
         own[TRUNK] += on_thighs
         behind[TRUNK] = on_thighs
-        layers = torch.stack((alphas, known, own, behind), dim=1)
+        layers = list(torch.stack((alphas, known, own, behind), dim=1))
+        if skirt is not None:
+            shows = (skirt * (own[TRUNK] > 0)).clamp_max(1 - dilate(covers, self.margin)[0, 0])
+            layers.append(torch.stack((skirt, sharpen(shows), shows, torch.zeros_like(skirt))))
         return [_cut_part(picture, each, window) for each in layers]
 
     def example(self, make: Example) -> tuple[Any, ...]:

@@ -22,10 +22,13 @@ from components.rendering.bodies.anatomy import (
     THIGHS,
     TRUNK,
     UPPER_ARMS,
+    USUAL_DEPTHS,
     get_partner,
 )
 from components.rendering.bodies.geometry import (
     EPSILON,
+    MIN_CONFIDENCE,
+    choose_donors,
     get_half_size,
     has_hips,
     ignore_small,
@@ -40,13 +43,11 @@ from registry.roles import MOTIONS
 from registry.testing.example_inputs import Example
 
 TRUNK_JOINTS = [NECK, *SHOULDERS, *HIPS]
-MIN_CONFIDENCE = 0.15  # of a joint whose place counts as known
 UPRIGHT_WEIGHT = 0.3  # of a point below the neck, which stands in for hips that are not shown
 MAX_STRETCH = 1.15  # of a limb, beyond its length in the source or that of an adult's
-DONOR_AREA_RATIO = 2.2  # a partner that shows this much more is drawn in a part's place
 MIN_FRONTAL_FACING = 0.5  # from which on a partner is the mirror image of a part
 HAND_LEAD = 0.04  # metres along the forearm, which steady the direction of a short hand
-USUAL_DEPTHS = (0, 0.02, *(0.05,) * 2, *(0.15,) * 2, *(0.2,) * 2, *(-0.02,) * 2, *(-0.03,) * 2)
+MIN_TRUNK_STRETCH, TRUNK_TOLERANCE = 0.4, 0.07  # a smaller change of its length is noise
 GRID_SIZE = 8
 
 
@@ -72,15 +73,15 @@ class _Body(NamedTuple):
 
 @MOTIONS.register_module("motions/body_parts")
 class BodyParts(nn.Module):
-    """Trunk, head and hands turn and shift, and the limbs between them also stretch; no weights.
+    """Head and hands turn and shift, and the trunk and the limbs also shorten; it has no weights.
 
     Each part begins where the one that carries it ends, so the body cannot tear, and it keeps its
     own build. A part that the source hardly shows is taken from its partner on the other side. A
     leg without its joints moves with the trunk, and an arm hangs down.
 
     The poses are those of ``pipelines/articulated``. Of their ``extra``, it reads ``confidence``,
-    ``hands``, ``depths`` and ``scale``, and of the source's also ``areas`` and ``facing``. All are
-    optional.
+    ``hands``, ``depths``, ``scale`` and ``mirrored``, and of the source's also ``areas`` and
+    ``facing``. All are optional.
 
     Args:
         shift_tolerance: metres by which the trunk or the head may seem to move, and stay still.
@@ -91,11 +92,12 @@ class BodyParts(nn.Module):
         with the trunk's grid. Its extra has, for the P = 12 parts of ``encoders/body_parts``:
         ``affines`` (B, P, 2, 3) from driving to source, ``donors`` (B, P), the part of the source
         that each is drawn from, and ``depths`` (B, P). Its ``joints`` (B, 15, 2) are where the
-        joints are drawn, since a limb cannot reach every place
+        joints are drawn, since a limb cannot reach every place. ``skirt`` (B, 2, 3) is the affine
+        of a garment around both thighs
     Source: none. Related: Balakrishnan et al., Synthesizing Images of Humans in Unseen Poses (2018)
     """
 
-    fills = ("extra.affines", "extra.donors", "extra.depths", "extra.joints")
+    fills = ("extra.affines", "extra.donors", "extra.depths", "extra.joints", "extra.skirt")
 
     def __init__(self, *, shift_tolerance: float = 0.006, turn_tolerance: float = 0.04) -> None:
         super().__init__()
@@ -110,8 +112,12 @@ class BodyParts(nn.Module):
         scale = landmarks.extra.get("scale", size.new_ones(1))[:, None]
         before = _to_body(source_landmarks, own, half, size, count)
         after = _to_body(landmarks, extra, half, scale * size, count)
+        # A mirrored person is the source's mirror image, which is moved as any other source.
+        mirror = 1 - 2 * landmarks.extra.get("mirrored", size.new_zeros(1))[:, None]
+        axes = torch.cat((mirror, torch.ones_like(mirror)), dim=1)[:, None]
+        before = before._replace(xy=axes * before.xy, hands=axes * before.hands)
         after = self._keep_still(before, after)
-        donors = _choose_donors(own.get("areas", size.new_ones(1, len(PARTS)))).expand(count, -1)
+        donors = choose_donors(own.get("areas", size.new_ones(1, len(PARTS)))).expand(count, -1)
         is_frontal = own.get("facing", size.new_ones(1, 2))[:, 1:].abs() > MIN_FRONTAL_FACING
 
         maps = {TRUNK: self._move_trunk(before, after)}
@@ -128,7 +134,9 @@ class BodyParts(nn.Module):
             side = torch.where(is_frontal & ~is_own, -1.0, 1.0)
             maps[index] = _map_bone(index, bone, moved[index], side, before, after)
 
-        affines = torch.stack([_to_affine(maps[index], half) for index in range(len(PARTS))], dim=1)
+        moves = [*(maps[index] for index in range(len(PARTS))), _move_skirt(bones, moved, after)]
+        affines = torch.stack([_to_affine(move, half) for move in moves], dim=1) * axes[..., None]
+        affines, skirt = affines[:, :-1], affines[:, -1]
         cells = plane(GRID_SIZE, GRID_SIZE, like=affines)
         trunk = affines[:, TRUNK, None, None]
         depths = extra.get("depths", size.new_tensor([USUAL_DEPTHS])).expand(count, -1)
@@ -140,7 +148,13 @@ class BodyParts(nn.Module):
         joints = _find_drawn_joints(maps, moved, before, after) / half
         return Motion(
             grid=transform(trunk[..., :2], cells) + trunk[..., 2],
-            extra={"affines": affines, "donors": donors, "depths": depths, "joints": joints},
+            extra={
+                "affines": affines,
+                "donors": donors,
+                "depths": depths,
+                "joints": joints,
+                "skirt": skirt,
+            },
         )
 
     def _keep_still(self, before: _Body, after: _Body) -> _Body:
@@ -161,7 +175,18 @@ class BodyParts(nn.Module):
         ]
         start, end = ((weights * each).sum(dim=1) for each in points)
         first, second = points[0] - start[:, None], weights * (points[1] - end[:, None])
-        return self._make_rigid(_measure_turn(first, second), start, end, before, after)
+        rigid = self._make_rigid(_measure_turn(first, second), start, end, before, after)
+
+        # A trunk that bows to the camera is shorter, but no narrower.
+        old, new = (body.xy[:, NECK] - body.xy[:, HIPS].mean(dim=1) for body in (before, after))
+        ratio = (new.norm(dim=-1, keepdim=True) / after.size) / (
+            old.norm(dim=-1, keepdim=True) / before.size + EPSILON
+        )
+        has_trunk = torch.minimum(before.weights, after.weights)[:, HIPS].amin(dim=1) > 0
+        change = ignore_small(ratio.clamp(MIN_TRUNK_STRETCH, 1) - 1, TRUNK_TOLERANCE)
+        axis = to_unit(old)
+        along = transform(rigid.linear, axis) * change * has_trunk[:, None]
+        return rigid._replace(linear=rigid.linear + along[:, :, None] * axis[:, None])
 
     def _move_head(self, before: _Body, after: _Body, trunk: _Map) -> _Map:
         axes = [body.xy[:, [HEAD_TOP]] - body.xy[:, [NECK]] for body in (before, after)]
@@ -197,13 +222,6 @@ def _to_body(pose: Landmarks, extra: Any, half: Tensor, size: Tensor, count: int
     size = size.expand(count, -1)
     offsets = transform(turn_forearms(xy), hands.to(xy)) * size[..., None]
     return _Body(xy, weights.to(xy).expand(count, -1), size, offsets)
-
-
-def _choose_donors(areas: Tensor) -> Tensor:
-    """Return the part (B, P) that each is drawn from, given the areas (B, P) that they show."""
-    own = torch.arange(len(PARTS), device=areas.device)
-    partners = own.new_tensor([get_partner(index) for index in range(len(PARTS))])
-    return torch.where(areas[:, partners] > DONOR_AREA_RATIO * areas, partners, own)
 
 
 def _below(body: _Body, joint: int, part: int) -> Tensor:
@@ -295,6 +313,21 @@ def _map_bone(
     turned_back, turned = to_rotation(axes[0]).mT, to_rotation(axes[1])
     linear = ((turned * factors[:, None])[..., None] * turned_back[:, None]).sum(dim=2)
     return _Map(linear, first.mean(dim=1), second.mean(dim=1))
+
+
+def _move_skirt(bones: dict[int, Tensor], moved: dict[int, Tensor], after: _Body) -> _Map:
+    """Return the map of a garment that hangs from the hips, and widens as the thighs part."""
+    frames, starts = [], []
+    for each in (bones, moved):
+        right, left = (each[index] for index in THIGHS)
+        down = (right[:, 1] - right[:, 0] + left[:, 1] - left[:, 0]) / 2
+        across = to_rotation(down)[..., 1]
+        gap = ((left - right).mean(dim=1) * across).sum(dim=-1, keepdim=True).abs()
+        width = PARTS[THIGHS[0]].width * after.size
+        frames.append(torch.stack((down + width * to_unit(down), (gap + width) * across), dim=-1))
+        starts.append((right[:, 0] + left[:, 0]) / 2)
+    linear = (frames[1][..., None] * inverse(frames[0])[:, None]).sum(dim=2)
+    return _Map(linear, *starts)
 
 
 def _to_affine(forward: _Map, half: Tensor) -> Tensor:

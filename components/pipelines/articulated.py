@@ -2,26 +2,24 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, ClassVar
+from functools import partial
+from typing import ClassVar
 
 import torch
 from torch import Tensor
-from torch.nn import functional as F
 
 from components.base_pipeline import RenderingPipeline
-from components.ops.grid import at_least_float32, plane
+from components.ops.grid import at_least_float32
 from components.ops.image import windows
-from components.ops.image.foreground_mask import dilate
-from components.ops.image.rescale import shrink
 from components.ops.stats.calibration import UNCALIBRATED, calibrated_logits, mass_around
-from components.ops.warp import warp
-from components.rendering.bodies.colours import refine_by_colour
 from components.rendering.bodies.completion import complete_pose
-from components.rendering.bodies.driving import ClipDriver, join_poses
+from components.rendering.bodies.driving import ClipDriver, ClipJoints, join_poses, retarget_clip
 from components.rendering.bodies.finding import PersonFinder
-from components.rendering.bodies.geometry import place_pose, trust_moved
+from components.rendering.bodies.geometry import trust_moved
 from components.rendering.bodies.limits import find_limits
-from components.rendering.bodies.part_maps import Parts
+from components.rendering.bodies.painting import Painter
+from components.rendering.bodies.part_maps import find_parts
+from components.rendering.bodies.untangling import raise_head, separate_pairs
 from registry.contract import Batch, Landmarks, Outputs, Pose, as_encoding, need, nested
 from registry.findings import Finding, warn
 from registry.protocols import (
@@ -40,8 +38,6 @@ from registry.thresholds import PredictThresholds
 MASKS = ("parts", "shapes")  # in the extra of a pose; they are its picture's, and do not pass on
 LEARNED = (*MASKS, "depths", "inside", "facing")
 DRAWN = ("render", "motion", "source_landmarks")
-MAX_HOLE_SIZE = 256  # pixels along the shorter side of the map of the hole in the background
-MIN_CHANGE, CHANGE_MARGIN = 0.02, 6  # of a colour, and the pixels of that map around it
 NOBODY = (
     "no person is found in {where}. Give a picture in which the head, the shoulders and the arms "
     "of one are clear; a box around the person helps."
@@ -61,8 +57,8 @@ class Articulated(RenderingPipeline):
     which may be high for such a joint, the person's ``mask`` (B, 1, H/2, W/2), and what
     ``encoders/body_parts`` gives. It also has ``hands`` (B, 2, 2), from each wrist to the middle of
     its hand, in metres along and across the forearm, and ``areas`` (B, P), the square metres that
-    each part shows. Of a driving picture, only the joints, ``hands`` and ``depths`` reach the
-    result.
+    each part shows. Of a driving picture, only the directions and the foreshortening of the bones
+    reach the result.
 
     Args:
         encoder: maps a crop to logits of the 14 joints, and to features. It is not trained.
@@ -89,6 +85,8 @@ class Articulated(RenderingPipeline):
     main_group = "parts"
     layer_names = ("mask", "foreground", "background")
     decode_over_time = True
+    # No weights of its own decide these, and they improve from release to release.
+    unverified_stages = ("render", "layers", "motion", "forecast")
     working_size: int
 
     def __init__(
@@ -154,12 +152,18 @@ class Articulated(RenderingPipeline):
 
     def find_landmarks(self, images: Tensor) -> Landmarks:
         """Return the poses of crops (B, 3, S, S) in [0, 1]."""
+        return self._find_pose(images)
+
+    def _find_pose(self, images: Tensor, is_drawn: bool = False) -> Landmarks:
         encoding = as_encoding(self.encoder(images))
         joints = self.bottleneck(at_least_float32(need(encoding, "maps")).contiguous())
         with torch.no_grad(), torch.autocast(images.device.type, enabled=False):
             mass = mass_around(prob := need(joints, "prob"), joints.xy)
             score = calibrated_logits(mass, mass.new_tensor(self.calibration)).sigmoid()
-        pose = Pose(encoding=encoding, landmarks=replace(joints, score=score), drawn=prob)
+            xy = separate_pairs(joints.xy, prob) if is_drawn else joints.xy
+            correction = raise_head(xy, prob, score) - joints.xy
+        joints = replace(joints, xy=joints.xy + correction, score=score)
+        pose = Pose(encoding=encoding, landmarks=joints, drawn=prob)
         parts = self.part_encoder(images, pose)
         with torch.autocast(images.device.type, enabled=False):
             return complete_pose(pose.landmarks, {"parts": need(parts, "maps"), **parts.extra})
@@ -189,18 +193,16 @@ class Articulated(RenderingPipeline):
     def retarget(
         self, pose: Landmarks, source_pose: Landmarks, found: Landmarks | None = None
     ) -> Landmarks:
-        """Return one pose of `find_subject` at the place and in the size of another picture's.
+        """Return one pose of `find_subject` as the person of another picture takes it.
 
-        If its joints have been moved, ``found`` is the pose as it was, which keeps the rest still.
+        If its joints have been moved, ``found`` is the pose as it was.
 
         Raises:
             ValueError: a pose is not from `find_subject`.
         """
         if not all("half_size" in each.extra for each in (pose, source_pose)):
             raise ValueError("retarget takes poses of whole pictures. Get them from find_subject.")
-        found = found or pose
-        placed = place_pose(trust_moved(pose, found), source_pose, found)
-        return replace(placed, extra={**placed.extra, "scale": torch.ones_like(placed.xy[:, 0, 0])})
+        return retarget_clip(source_pose, ClipJoints.of_poses(trust_moved(pose, found or pose)))
 
     @torch.no_grad()
     def reconstruct(self, source: Tensor, driving: Tensor) -> Tensor:
@@ -217,10 +219,11 @@ class Articulated(RenderingPipeline):
     def driver(self, source: Tensor, initial: Tensor | None, adapt_scale: bool) -> Driver:
         """Return a function from a clip's frames to the poses of the source; see ``Renders``.
 
-        The poses are always copied. With ``initial``, the person of that frame gets the place and
-        the size of the source's, whatever ``adapt_scale`` says.
+        The bones always turn as the clip's do. With any ``initial``, the person stays in their own
+        place and size, whatever ``adapt_scale`` says. ``zoo.animate`` finds steadier joints, since
+        it sees the whole clip first.
         """
-        drive = ClipDriver(self._make_finder(), self._find_or_warn(source), initial)
+        drive = ClipDriver(self._make_finder(), self._find_or_warn(source), initial is None)
         return lambda frames: drive(frames)  # a loaded model sets its mode only for a function
 
     @torch.no_grad()
@@ -229,12 +232,13 @@ class Articulated(RenderingPipeline):
     ) -> Callable[[Landmarks], Outputs]:
         """Return a function that draws whole pictures in poses, and warns once of each limit.
 
-        ``source_pose`` is what `find_subject` has found in these pictures, at any size.
+        ``source_pose`` is what `find_subject` has found in these pictures, at any size. A fourth
+        channel is the pictures' opacity, and the outputs then have its new state as ``extra.opacity``.
 
         Shapes:
-            (B, 3, H, W) -> function of Landmarks of B poses, or of any number if B = 1, to Outputs
+            (B, 3 or 4, H, W) -> function of Landmarks of B poses, or of any number if B = 1, to Outputs
         """
-        source_pose, told = source_pose or self._find_or_warn(source), set()
+        source_pose, told = source_pose or self._find_or_warn(source[:, :3]), set()
         render = self._make_renderer(source, source_pose)
 
         @torch.no_grad()
@@ -248,62 +252,24 @@ class Articulated(RenderingPipeline):
         return draw
 
     def _make_finder(self) -> PersonFinder:
-        return PersonFinder(self.find_landmarks, self.instance_detector, self.working_size)
+        look = partial(self._find_pose, is_drawn=True)
+        return PersonFinder(look, self.instance_detector, self.working_size)
 
     def _make_renderer(
         self, source: Tensor, pose: Landmarks, reveal: Callable[[Tensor], Tensor] | None = None
     ) -> Callable[[Landmarks], Outputs]:
         """Return a function that draws; ``reveal`` maps the guessed background to a better one."""
         source = at_least_float32(source)
-        logits, crops = pose.extra["parts"], pose.extra["window"]
-        size = logits.shape[-1]
-        seen = [windows.cut(picture[None], crop, size) for picture, crop in zip(source, crops)]
-        shown = refine_by_colour(logits, torch.cat(seen)).softmax(dim=1)[:, 1:]
-        shapes = F.interpolate(pose.extra["shapes"], shown.shape[-2:], mode="bilinear").sigmoid()
-        decoder: Any = self.decoder
-        cutouts = decoder.encode(source, Parts(shown, shapes, crops))
-        hole = to_picture(shown.detach().sum(dim=1, keepdim=True), crops, source)
+        opacity = source[:, 3:] if source.shape[1] == 4 else None
+        parts = find_parts(source[:, :3], pose, opacity, adds_things=not self.training)
+        paint = Painter(self, source[:, :3], pose, parts, reveal)
+        if opacity is None:
+            return paint
+        # The opacity moves and is filled in as any colour is.
+        paint_opacity = Painter(self, opacity.expand(-1, 3, -1, -1), pose, parts)
 
-        def compose(new_pose: Landmarks) -> Outputs:
-            with torch.autocast(source.device.type, enabled=False):
-                motion = self.motion(source, new_pose, pose)
-                foreground = self.decoder.decode(cutouts, motion)
-                image, layers = self.compositor(foreground, foreground[:, 3:], source, hole)
-            return Outputs(landmarks=new_pose, motion=motion, render=image, layers=layers)
+        def paint_both(new_pose: Landmarks) -> Outputs:
+            moved = need(paint_opacity(new_pose), "render")[:, :1]
+            return replace(paint(new_pose), extra={"opacity": moved})
 
-        resting = compose(pose)
-        background = None if reveal is None else reveal(need(resting, "layers.background"))
-        unmoved = need(resting, "render").detach()
-
-        def render(new_pose: Landmarks) -> Outputs:
-            outputs = _put_before(compose(new_pose), background)
-            image = need(outputs, "render")
-            changed = _find_changes(image.detach(), unmoved, hole.shape[-2:])
-            return replace(outputs, render=torch.lerp(source.expand_as(image), image, changed))
-
-        return render
-
-
-def _put_before(outputs: Outputs, background: Tensor | None) -> Outputs:
-    """Return the outputs with another background (B, 3, H, W), if one is given."""
-    if background is None:
-        return outputs
-    layers = replace(need(outputs, "layers"), background=background)
-    image = torch.lerp(background, layers.foreground, layers.mask)
-    return replace(outputs, layers=layers, render=image)
-
-
-def to_picture(maps: Tensor, crops: Tensor, pictures: Tensor) -> Tensor:
-    """Return maps (B, C, h, w) of crops (B, 2, 3) as those of their pictures, at a bounded size."""
-    factor = min(MAX_HOLE_SIZE / min(pictures.shape[-2:]), 1)
-    height, width = (max(round(factor * side), 1) for side in pictures.shape[-2:])
-    cells = plane(height, width, like=maps)
-    return warp(maps, torch.stack([windows.apply(windows.invert(crop), cells) for crop in crops]))
-
-
-def _find_changes(images: Tensor, unmoved: Tensor, size: Sequence[int]) -> Tensor:
-    """Return a mask (B, 1, H, W) around all that differs between two renders, found at a size."""
-    differences = shrink((images - unmoved).abs().amax(dim=1, keepdim=True), size)
-    changed = dilate((differences / MIN_CHANGE - 1).clamp(0, 1), CHANGE_MARGIN)
-    changed = F.avg_pool2d(changed, 5, stride=1, padding=2, count_include_pad=False)
-    return F.interpolate(changed, images.shape[-2:], mode="bilinear")
+        return paint_both

@@ -11,7 +11,6 @@ from torch import Tensor, nn
 from components.base_pipeline import BasePipeline, predict_with_grad, split_clip
 from components.data.landmark_cache import compute_states, fingerprint
 from components.layers.condition import Choice, conditioned, wrong_condition_baseline
-from components.ops.image.rescale import enlarge
 from components.ops.landmark_states import constant_velocity, from_states, to_states
 from components.ops.regions import find_silhouette
 from components.rendering.animation import RenderingMixin, as_renders, find_poses
@@ -164,7 +163,7 @@ class Forecast(RenderingMixin, BasePipeline):
     ) -> Iterator[Tensor]:
         """Yield the frames of ``forecast`` one by one, drawn from the last frame at any size.
 
-        With ``context_background``, the context frames should have that size too.
+        With ``context_background``, the context frames should have its shape too.
 
         Shapes:
             (B, T, 3, S, S), steps, (B, 3, H, W) -> steps of (B, 3, H, W)
@@ -180,10 +179,7 @@ class Forecast(RenderingMixin, BasePipeline):
         check_forecast_length(steps)
         predictor = conditioned(self.predictor, condition, len(frames))
         states = predictor(self.read(frames), steps)[:, -steps:]
-        earlier = frames[:, :-1] if self.context_background else frames[:, :0]
-        if earlier.shape[-2:] != last.shape[-2:]:
-            earlier = enlarge(earlier, last.shape[-2:]).to(last)
-        yield from self._iter_renders(torch.cat((earlier, last[:, None]), dim=1), states)
+        yield from self._iter_renders(frames, states, last)
 
     def _to_pose(self, state: Tensor) -> Landmarks:
         """Return the landmarks of a state (B, K, S)."""
@@ -194,14 +190,17 @@ class Forecast(RenderingMixin, BasePipeline):
             fields[STATE_MATRICES[kind][0]] = matrix
         return Landmarks(xy=xy, **fields)
 
-    def _iter_renders(self, frames: Tensor, states: Tensor) -> Iterator[Outputs]:
+    def _iter_renders(self, frames: Tensor, states: Tensor, last: Tensor | None = None) -> Iterator[Outputs]:
         """Yield the last of the frames (B, T, 3, H, W) in each of the states (B, steps, K, S).
+
+        ``last`` is that frame, if it is at hand in another size.
 
         Source: factorized sec D
         """
-        kept = self._find_unpredicted_shapes(frames[:, -1])
+        last = frames[:, -1] if last is None else last
+        kept = self._find_unpredicted_shapes(last)
         path = [replace(self._to_pose(state), **kept) for state in states.unbind(dim=1)]
-        render = self.renderer(frames[:, -1])
+        render = self.renderer(last)
         background = None
         for pose in path:
             outputs = replace(render(pose), landmarks=pose)

@@ -13,10 +13,11 @@ from torch import Tensor, nn
 from components.ops.flip_order import flip_order
 from components.ops.grid import plane
 from components.ops.image.foreground_mask import dilate
+from components.ops.image.rescale import resize
 from components.ops.landmark_states import constant_velocity, keep_grounded
 from components.ops.stats.calibration import UNCALIBRATED
 from components.ops.warp import warp
-from components.pipelines.articulated import Articulated, to_picture
+from components.pipelines.articulated import Articulated
 from components.rendering.bodies.anatomy import (
     ANKLES,
     ELBOWS,
@@ -27,10 +28,12 @@ from components.rendering.bodies.anatomy import (
     WRISTS,
 )
 from components.rendering.bodies.entering import trace_entrance
-from components.rendering.bodies.geometry import is_shown, place_pose
+from components.rendering.bodies.geometry import is_shown
 from components.rendering.bodies.limits import measure_stray_legs
+from components.rendering.bodies.painting import to_picture
 from components.rendering.context_background import context_background, measure_zoom
 from components.rendering.heads.crops import concatenate
+from components.rendering.repeated_frames import skip_repeats
 from registry.contract import Batch, Landmarks, Outputs, map_tensors, need
 from registry.findings import Finding, warn
 from registry.limits import MAX_FORECAST_SECONDS, check_forecast_length, refuse_above
@@ -70,6 +73,7 @@ class PoseForecast(Articulated):
     It is a ``pipelines/articulated`` with a predictor, and only the predictor is trained. That can
     learn from states without images, such as those of ``datasets/motions``. Frames may have any
     size and rate. What lies behind the person comes from the earlier frames, where they show it.
+    A frame that only repeats the one before does not count as a pause.
     If the legs are misread in the last frame, the forecast starts up to three frames earlier.
     A camera that zooms goes on doing so, ever more slowly; one that pans stops.
 
@@ -224,14 +228,17 @@ class PoseForecast(Articulated):
         stride: int = 1,
         times: Array | None = None,
         is_strict: bool = True,
+        read_earlier: Callable[[int], Tensor] | None = None,
     ) -> Iterator[Outputs]:
         """Yield the steps of ``forecast`` one by one; ``frames`` are every stride-th of the clip.
 
         If they are unevenly spaced, ``times`` (T,) has the second at which each was taken.
         With ``is_strict``, a clip without a person in its last frames raises ValueError.
+        The frames may be smaller than ``last``, which is the one that is drawn. For a single clip,
+        ``read_earlier`` returns the frame (1, 3, H, W) so many before it, in case that is clearer.
 
         Shapes:
-            (B, T, 3, H, W), steps, (B, 3, H, W) -> steps of Outputs with render (B, 3, H, W). If
+            (B, T, 3, h, w), steps, (B, 3, H, W) -> steps of Outputs with render (B, 3, H, W). If
             all clips show a person, they also have landmarks and layers.
         """
         check_forecast_length(steps)
@@ -247,11 +254,20 @@ class PoseForecast(Articulated):
                 f"{frames.shape[1]}."
             )
         count = _count_frames(self.context, interval * stride)
-        clips = torch.cat((frames[:, -count:-1], last[:, None]), dim=1)
+        clips = torch.cat((frames[:, -count:-1], resize(last, frames.shape[-2:])[:, None]), dim=1)
         moments = np.arange(count) * interval * stride if times is None else times * self.frame_rate
         moments = moments[-clips.shape[1] :] - moments[-1]
         each = [
-            self._iter_frames(clip, moments, steps, interval, stride, is_strict) for clip in clips
+            self._iter_frames(
+                clip,
+                moments,
+                steps,
+                interval,
+                stride,
+                is_strict,
+                partial(_read_whole, clip, own, read_earlier),
+            )
+            for clip, own in zip(clips, last.split(1))
         ]
         yield from map(concatenate, zip(*each))
 
@@ -263,21 +279,25 @@ class PoseForecast(Articulated):
         interval: float,
         stride: int,
         is_strict: bool,
+        read_whole: Callable[[int], Tensor],
     ) -> Iterator[Outputs]:
         """Yield the forecast of frames that were taken at moments (T,), in states up to 0."""
+        least, length = _count_frames(MIN_STATES, interval * stride), len(clip)
+        numbers, moments = skip_repeats(clip, moments, least)
+        clip = clip[numbers] if len(numbers) < length else clip
         if poses := self._follow(clip):
             earlier = clip[: len(clip) - len(poses) + 1]
             poses = [*trace_entrance(earlier, poses[0], _draw_mask(poses[0], clip)), *poses]
-        if len(poses) < _count_frames(MIN_STATES, interval * stride):
+        if len(poses) < least:
             if is_strict:
                 raise ValueError(NOBODY)
             warn(Finding("no_person", NOBODY), stacklevel=3)
-            yield from [Outputs(render=clip[-1:])] * steps
+            yield from [Outputs(render=read_whole(0))] * steps
             return
         span = math.ceil(ZOOM_SPAN / (interval * stride))
         spacing = float(np.diff(moments[-1 - span :]).mean())
         zoom = measure_zoom(clip[-1 - span :]) / spacing if spacing else 0.0
-        skipped = _count_misread(poses[_count_frames(MIN_STATES, interval * stride) - 1 :])
+        skipped = _count_misread(poses[least - 1 :])
         clip = clip[-len(poses) :][: len(poses) - skipped]
         poses, moments = poses[: len(clip)], moments[-len(poses) :][: len(clip)]
         pose, times = poses[-1], interval * torch.arange(1, steps + 1) - float(moments[-1])
@@ -294,10 +314,11 @@ class PoseForecast(Articulated):
         crop_height = masks.shape[-2] * float(pose.extra["window"][0, 1, 1])
         holes = dilate(masks, round(MARGIN * crop_height))
         reveal = partial(context_background, clip[None], holes[None])
-        render = self._make_renderer(clip[-1:], pose, reveal)
+        source = read_whole(length - 1 - numbers[-1 - skipped] if skipped else 0)
+        render = self._make_renderer(source, pose, reveal)
         for time, state in zip(times.tolist(), path):
             xy = state[None, :, :2] / _get_axis_scales(pose)
-            moved = place_pose(replace(pose, xy=xy), pose, None)
+            moved = replace(pose, xy=xy, prob=None)
             outputs = _continue_zoom(render(moved), moved.xy, zoom, time)
             yield replace(outputs, render=need(outputs, "render").clamp(0, 1).to(clip))
 
@@ -322,6 +343,15 @@ class PoseForecast(Articulated):
 def _count_frames(states: int, spacing: float) -> int:
     """Return how many frames span so many states, if they lie ``spacing`` states apart."""
     return math.ceil((states - 1) / spacing) + 1
+
+
+def _read_whole(
+    clip: Tensor, last: Tensor, read_earlier: Callable[[int], Tensor] | None, age: int
+) -> Tensor:
+    """Return the frame (1, 3, H, W) so many before the last, at the size of that."""
+    if not age:
+        return last
+    return read_earlier(age) if read_earlier else resize(clip[-1 - age][None], last.shape[-2:])
 
 
 def _count_misread(poses: Sequence[Landmarks]) -> int:

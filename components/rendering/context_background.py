@@ -30,8 +30,12 @@ def context_background(frames: Tensor, masks: Tensor, inpainted: Tensor) -> Tens
     """Return the last frame without its subject; the others are aligned if the camera moves.
 
     Shapes:
-        frames (B, T, 3, H, W), masks (B, T, 1, h, w), inpainted (B, 3, H, W) -> (B, 3, H, W)
+        frames (B, T, 3, i, j), masks (B, T, 1, h, w), inpainted (B, 3, H, W) -> (B, 3, H, W)
     """
+    if (size := inpainted.shape[-2:]) != frames.shape[-2:]:  # only the hole is less sharp
+        revealed = context_background(frames, masks, resize(inpainted, frames.shape[-2:]))
+        hole = resize(_widen(masks[:, -1]), size).to(inpainted)
+        return torch.lerp(inpainted, resize(revealed, size), hole)
     backgrounds = reveal_background(frames, masks, inpainted)
     if is_traced():
         return backgrounds
@@ -52,6 +56,10 @@ def measure_zoom(frames: Tensor) -> float:
     if transform is None:
         return 0.0
     return math.log(math.hypot(*transform[0, :2])) / (len(frames) - 1)
+
+
+def _widen(masks: Tensor) -> Tensor:
+    return dilate((4 * masks - 0.3).clamp(0, 1), MARGIN)
 
 
 def _to_images(clip: Tensor) -> Array:
@@ -75,7 +83,7 @@ def reveal_background(frames: Tensor, masks: Tensor, inpainted: Tensor) -> Tenso
     Shapes:
         -> (B, 3, H, W)
     """
-    holes, size = dilate((4 * masks - 0.3).clamp(0, 1), MARGIN), frames.shape[-2:]
+    holes, size = _widen(masks), frames.shape[-2:]
     # a hand that enters alone may be missed, but then the next frame has its arm there
     holes = torch.maximum(holes, torch.cat((holes[:, 1:], holes[:, -1:]), dim=1))
     sums, weights = FALLBACK * inpainted, torch.full_like(inpainted[:, :1], FALLBACK)

@@ -7,8 +7,9 @@ closest to the image's instead, at any place and scale. --absolute copies the
 driving poses. The result keeps the image's aspect ratio and the driving
 video's timing; an .mp4 also keeps its sound.
 
-factorized-people instead finds a person in both, who may begin in any pose, and
-draws at the image's size. --box and --driving-box choose among several people.
+factorized-people instead finds a person in both, and turns the image's bones as
+the video's turn, at the image's size. A result of predict can take the place of
+the video. --box and --driving-box choose among several people.
 A model of faces or cats finds a head in both, and moves only that.
 
 flow-portraits animates a face and needs no training. It chooses its reference
@@ -32,9 +33,18 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     add_shared(parser, "ref")
     parser.add_argument("source", metavar="SOURCE_IMAGE", type=Path, help="the image to animate")
     parser.add_argument(
-        "driving", metavar="DRIVING_VIDEO", type=Path, help="video, GIF or folder of images"
+        "driving",
+        metavar="DRIVING_VIDEO",
+        type=Path,
+        help="video, GIF or folder of images; for people, also a result of predict",
     )
-    parser.add_argument("--out", required=True, metavar="FILE", type=Path, help=".mp4 or .gif")
+    parser.add_argument(
+        "--out",
+        required=True,
+        metavar="FILE",
+        type=Path,
+        help=".mp4 or .gif; .webm and .mov keep transparency",
+    )
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--absolute", action="store_true", help="copy the driving poses")
     mode.add_argument(
@@ -53,12 +63,13 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     add_shared(parser, "--batch-size", default=8)
     add_shared(parser, "--crop", "--finder", "--subject", "--box")
-    driving_box: dict[str, Any] = {"help": "follow the face in this part of the video"}
+    driving_box: dict[str, Any] = {"help": "follow the face or person in this part of the video"}
     parser.add_argument("--driving-box", **SHARED_ARGUMENTS["--box"] | driving_box)
     parser.add_argument(
         "--face-model", metavar="REF", help="crop both faces with this portrait model's face finder"
     )
-    add_shared(parser, "--layer", "--device", "--precision")
+    add_shared(parser, "--layer", choices=(*SHARED_ARGUMENTS["--layer"]["choices"], "subject"))
+    add_shared(parser, "--device", "--precision")
 
 
 def run(ref: str, device: str | None = None, **options: Any) -> CommandResult:

@@ -42,7 +42,6 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--out", metavar="FILE", help="the reconstructed image, .png")
     add_shared(parser, "--port", "--no-browser", "--box", "--crop", "--subject")
-    # Only a picture can be transparent, so it has more layers than a video.
     layers = (*SHARED_ARGUMENTS["--layer"]["choices"], "subject", "all")
     text = "what to write, of a model with layers: %(choices)s; default: render"
     add_shared(parser, "--layer", metavar="LAYER", choices=layers, help=text)

@@ -24,6 +24,7 @@ NO_FRAME = (
     "'{path}' is no frame of '{clip}', so the animation cannot equal that clip, and these scores "
     "mean little. Animate one of its frames."
 )
+MAX_SQUEEZE = 0.05  # of the aspect ratio; a video may have lost a row to its encoder
 MAX_FRAME_L1 = 0.03  # of a picture that differs from a frame only by its compression
 SCORES = (  # protocol, unit, definition
     ("l1", "", "mean absolute difference of the colours, which range from 0 to 1"),
@@ -43,8 +44,8 @@ def score_animation(
         judge: a model of named points, as for ``zoo.load``.
 
     Raises:
-        OSError, ValueError: a file cannot be read, the lengths differ, or the judge finds no point
-            in the clip.
+        OSError, ValueError: a file cannot be read, the lengths or the shapes differ, or the judge
+            finds no point in the clip.
         ZooError, ConfigError: the judge does not exist, or has no named points.
 
     Source: fomm sec 4; lee table 1
@@ -52,6 +53,8 @@ def score_animation(
     opened = {path: open_clip(path) for path in dict.fromkeys((clip, result, picture or clip))}
     firsts = {path: next(each.iter_readable()) for path, each in opened.items()}
     first = firsts[clip]
+    for path, image in firsts.items():
+        _check_shape(path, image, clip, first)
     notes = [
         Finding("resized_animation", RESIZED, "note", path=path, size=image.shape[1::-1])
         for path, image in firsts.items()
@@ -93,6 +96,17 @@ def score_animation(
         }
         for (protocol, unit, definition), (value, baseline), count in zip(SCORES, means, counts)
     ]
+
+
+def _check_shape(path: Path, image: Image, clip: Path, frame: Image) -> None:
+    """Refuse what would have to be squeezed, since its pixels then mean other places."""
+    (height, width), (true_height, true_width) = image.shape[:2], frame.shape[:2]
+    if abs(np.log(width / height * true_height / true_width)) > MAX_SQUEEZE:
+        raise ValueError(
+            f"'{path}' has {width} x {height} pixels and '{clip}' has {true_width} x "
+            f"{true_height}, so they cannot be compared. Animate a whole frame of the clip, "
+            "without --side-by-side."
+        )
 
 
 def _count_frames(result: Recording, clip: Recording) -> int:

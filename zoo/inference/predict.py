@@ -175,7 +175,7 @@ def predict(
             f"'{given}' holds several recordings. Give one of them, or use "
             "zoo.predict_recordings, which yields the tracks of each."
         )
-    return _find_tracks(predictor, recordings[0], masks)
+    return find_tracks(predictor, recordings[0], masks)
 
 
 @public_function
@@ -203,7 +203,7 @@ def predict_recordings(
         with nullcontext() if is_named else left_out.trying(given):
             recordings = open_input(predictor, given)
             while recordings:  # each is let go, with its timestamps, when it is done
-                yield _find_tracks(predictor, recordings.pop(0), masks)
+                yield find_tracks(predictor, recordings.pop(0), masks)
     if len(left_out.errors) == len(inputs):
         left_out.raise_first()
 
@@ -322,7 +322,8 @@ def make_predictor(model: Model | PathLike, device: str | None, **options: Any) 
     return Predictor(*as_model(model, device), **options)
 
 
-def _find_tracks(predictor: Predictor, recording: Recording, masks: bool) -> Tracks:
+def find_tracks(predictor: Predictor, recording: Recording, masks: bool = False) -> Tracks:
+    """Return the tracks of one recording, as :func:`predict` does."""
     with locate(predictor, recording) as located:
         if masks:
             check_has_masks(predictor.model, located)

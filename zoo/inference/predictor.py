@@ -20,6 +20,7 @@ from components.data.media.frame import Frame
 from components.data.media.grayscale import expand_gray
 from components.data.media.part import to_part
 from components.data.media.recording import Recording
+from components.data.media.video import DEFAULT_FPS
 from components.data.tracking.students.following import Observer
 from components.data.tracking.subjects.selection import SubjectLike, format_selection
 from components.pipelines.heads import Heads
@@ -59,6 +60,7 @@ from zoo.inference.chain.counting import count_individuals
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.locators import Locator, TopDown, WholeFrames
 from zoo.inference.chain.loop import Chain
+from zoo.inference.chain.one_person import drop_intruders, has_skeleton, mend_bones
 from zoo.inference.chain.outside import clear_cut_off, score_shown_keypoints
 from zoo.inference.chain.pose import PoseEstimator, video_options
 from zoo.inference.chain.presence import find_present
@@ -494,14 +496,24 @@ class Predictor:
             moments = identities.possible_switches
             switches += enumerate(renumber_switch(each, predicted, first) for each in moments)
             individuals, count = identities.individuals, tracking.num_individuals
+            names, is_person = self.model.keypoints["names"], self._checks_skeleton(chain)
+            if is_person and given is None:
+                individuals = drop_intruders(
+                    estimates, individuals, names, fps or DEFAULT_FPS, cuts
+                )
             options = thresholds, chain.pairs, cuts, chain.flow_interval > 1
             columns.append(decode(estimates, individuals, count, is_video, *options))
+            if is_person:
+                mend_bones(columns[-1], names, fps or DEFAULT_FPS, cuts)
             clear_cut_off(columns[-1], estimates, individuals, sizes)
             search.scores.append(score_shown_keypoints(estimates, sizes)[individuals >= 0])
             followed.append(own._replace(names={first + i: n for i, n in own.names.items()}))
         points = columns[0] if len(columns) == 1 else np.concatenate(columns, axis=1)
         ranked = [moment for _, moment in sorted(switches, key=lambda item: item[0])]
         return _Tracked(points, ranked, given, followed)
+
+    def _checks_skeleton(self, chain: Chain) -> bool:
+        return bool(chain.pairs) and has_skeleton(self.model.keypoints["names"])
 
     def _diagnose(
         self, searches: Sequence[Search], tracks: Tracks, recording: Recording, is_video: bool
@@ -563,7 +575,7 @@ class Predictor:
         has_several_images = recording.is_images and recording.expected_length > 1
         is_tracked = any(tracking.tracker is not None for tracking in trackings)
         zoom_each = whole.detection.is_top_down and not is_video and has_several_images
-        describes = is_tracked and self._tracker.uses_appearance
+        describes = (is_tracked and self._tracker.uses_appearance) or self._checks_skeleton(whole)
         chains = [replace(chain, zoom_each=zoom_each, describes=describes) for chain in chains]
         return [Search(c, t, Diagnostics(c, recording)) for c, t in zip(chains, trackings)]
 

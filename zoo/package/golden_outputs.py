@@ -116,7 +116,13 @@ def _run_stages(model: Any, inputs: Mapping[str, Tensor]) -> dict[str, Tensor]:
             outputs = {"": infer_as_published(model, batch)}
     stages = (stage for name, value in outputs.items() for stage in iter_fields(name, value))
     # skips the empty landmarks of a model that has none
-    return {key: _subsample(x) for key, x in stages if isinstance(x, Tensor) and x.numel()}
+    tensors = ((key, x) for key, x in stages if isinstance(x, Tensor) and x.numel())
+    return {key: _subsample(x) for key, x in tensors if _is_verified(model, key)}
+
+
+def _is_verified(model: Any, stage: str) -> bool:
+    """Return whether a stage must stay as it is; a pipeline may name ``unverified_stages``."""
+    return stage.partition(".")[0] not in getattr(model, "unverified_stages", ())
 
 
 def compare_golden(model: Any, golden: Mapping[str, Tensor]) -> dict[str, float]:
@@ -132,7 +138,8 @@ def compare_golden(model: Any, golden: Mapping[str, Tensor]) -> dict[str, float]
         actual["preprocess"] = _subsample(preprocess(golden["photo"].numpy()).images)
     for key, expected in golden.items():
         stage = key.removeprefix("output.")
-        if stage != key and (stage != "preprocess" or preprocess is not None):
+        is_stage = stage != key and _is_verified(model, stage)
+        if is_stage and (stage != "preprocess" or preprocess is not None):
             comparable = stage in actual and actual[stage].shape == expected.shape
             differences[stage] = (
                 (actual[stage] - expected).abs().max().item() if comparable else math.inf

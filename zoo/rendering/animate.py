@@ -2,7 +2,7 @@
 
 import itertools
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from itertools import batched, islice
 from pathlib import Path
@@ -16,8 +16,9 @@ from torch import Tensor
 from components.data.media.image_stack import is_path
 from components.data.media.recording import Recording
 from components.data.media.resize import Crop, fit_image
-from components.data.media.transparency import Colour
+from components.data.media.transparency import Colour, put_on_white
 from components.ops.confidence import MIN_SCORE
+from components.pipelines.articulated import Articulated
 from components.pipelines.heads import Heads
 from components.pipelines.portrait import Portrait
 from components.rendering.animation import as_renders, start_animation
@@ -43,18 +44,22 @@ from zoo.models.model import Model
 from zoo.models.suitability import warn_if_unusual
 from zoo.rendering.canvas import CUTOUT, Canvas, Drawing, check_layer, load_for_drawing, to_crop
 from zoo.rendering.clip_files import (
+    ANIMATION,
     check_paths,
     find_sound,
     find_uneven_times,
     iter_same_size,
+    keeps_transparency,
     list_paths,
     open_clip,
     write_clip,
 )
 from zoo.rendering.display_aspect import Image, resize, scale_to_height
 from zoo.rendering.faces import DEFAULT_FACE_MODEL, FacePair, expects_face_crops
+from zoo.rendering.people import Dance, is_stored, iter_drawn, retarget_dance
 from zoo.rendering.render import Render
 from zoo.rendering.subject_windows import SubjectWindows
+from zoo.results.tracks import Tracks
 
 SEARCH_STEP = 4  # frames between two searches for the subject, before anything is drawn
 MAX_BATCH_PIXELS = 2**19  # that are rendered at a time; more only fill the memory
@@ -93,7 +98,7 @@ class _Inputs:
 def animate(
     model: Model | PathLike,
     source: Source,
-    driving: Source,
+    driving: Source | Tracks,
     out: PathLike | None = None,
     *,
     absolute: bool = False,
@@ -120,9 +125,10 @@ def animate(
 
     Args:
         model, device: as for :func:`zoo.predict`.
-        source, driving: the picture and the video, as :func:`zoo.predict` takes them.
-        out: write the result to this .mp4 or .gif, frame by frame, in place of returning it. An
-            .mp4 keeps the video's sound. An input is never overwritten.
+        source, driving: the picture and the video, as :func:`zoo.predict` takes them. For a model
+            of people, ``driving`` may also be a result of that, or its file.
+        out: write the result to this .mp4 or .gif, frame by frame, in place of returning it. A
+            .webm or .mov keeps transparency. A video keeps the sound. No input is overwritten.
         absolute: copy the driving poses instead of moving relative to a reference frame.
         best_frame: move relative to the driving frame whose pose is closest to the source's.
         side_by_side: show source, driving frame and result next to each other.
@@ -135,6 +141,7 @@ def animate(
         box: (left, top, width, height) in pixels: the part of the image to animate. Where faces
             or heads are looked for, it only chooses one.
         layer: ``render``, or the ``mask``, ``foreground`` or ``background`` of a model with layers.
+            Its ``subject`` is transparent outside the mask.
         reference_frame: the index of the driving frame that has the source's pose. By default it is
             0, but a portrait takes another if that is clearly more like it.
         driving_box: like ``box``, it chooses the face or the person of the driving video.
@@ -143,7 +150,8 @@ def animate(
         finder, subject: as for ``zoo.predict``; they concern the video, and imply ``crop``.
 
     Returns:
-        The clip (T, H, W, 3); ``about["reference_frame"]`` is the driving frame to which its motion
+        The clip (T, H, W, 3), with a fourth channel if it is transparent.
+        ``about["reference_frame"]`` is the driving frame to which its motion
         is relative. With ``out``, only a summary.
 
     Raises:
@@ -151,11 +159,10 @@ def animate(
         OSError, ValueError: an input cannot be read, or the result cannot be written.
     """
     paths = list_paths(source, driving)
-    check_paths(out, paths)
-    if layer == CUTOUT:
+    check_paths(out, paths, ANIMATION)
+    if layer == CUTOUT and out is not None and not keeps_transparency(Path(out)):
         raise ValueError(
-            "a video has no transparency. Write --layer foreground and --layer mask, or one "
-            "picture with `keypoint-zoo edit --layer subject`."
+            f"'{out}' cannot be transparent. For --layer subject, write .webm or .mov."
         )
     if batch_size < 1:
         raise ValueError(f"batch_size must be at least 1, not {batch_size}.")
@@ -173,6 +180,35 @@ def animate(
         raise ValueError("--finder and --subject choose what to crop. Leave out --no-crop.")
     whole = Drawing(model, ref)
     still = _open_picture(source, whole.background)
+    if isinstance(model, Articulated):
+        if best_frame or reference_frame is not None or face_model is not None:
+            flag = (
+                "--best-frame"
+                if best_frame
+                else "--face-model"
+                if face_model
+                else "--reference-frame"
+            )
+            raise ConfigError(
+                f"{ref} follows the whole clip's body, and needs no {flag}. Leave it out."
+            )
+        check_layer(layer, renders.layer_names)
+        drawing = Drawing(model, ref, box)
+        canvas = drawing.keep_transparent(drawing.canvas(still.read(0)), source)
+        pose = drawing.find_subject(canvas.region, f"'{still.path}'")
+        chosen = None if driving_box is None else to_crop(driving_box, "--driving-box")
+        dance = Dance.open(model, driving, whole, chosen, finder=finder, subject=subject)
+        poses = retarget_dance(dance, canvas, pose, chosen, absolute)
+        drawn = iter_drawn(
+            model, drawing, canvas, pose, poses, _limit_batch(batch_size, canvas.region)
+        )
+        shown = dance.iter_frames() if side_by_side else itertools.repeat(canvas.picture)
+        rows = ((frame, *each) for frame, each in zip(shown, drawn))
+        rows = track_progress(rows, len(poses.xy), str(out or "drawing"))
+        images = _iter_frames(canvas, None, rows, layer, None, whole if side_by_side else None)
+        return _deliver(images, dance.clip, dance.fps, out, paths, precision=precision)
+    if is_stored(driving):
+        raise ConfigError(f"stored poses drive only a model of people, and {ref} needs the clip.")
     picture, video = still.read(0), open_clip(driving, whole.background, "driving")
     crops_picture, crops_only_picture = box is None, False
     if crop is None and is_face_model:
@@ -275,23 +311,42 @@ def animate(
     )
     beside = whole if side_by_side else None
     outputs = track_progress(outputs, video.expected_length, str(out or "drawing"))
-    frames, times = _iter_frames(inputs, outputs, layer, start, beside), find_uneven_times(video)
+    frames = _iter_frames(inputs.canvas, inputs.windows, outputs, layer, start, beside)
+    about = {"reference_frame": start, "best_frame": start if best_frame else None}
+    result = _deliver(frames, video, video.fps, out, paths, precision=precision, **about)
+    if isinstance(result, AnimationResult):  # the problems are counted while it is drawn
+        return replace(result, lost_frames=problems.get(LOST), limited_frames=problems.get(LIMITED))
+    return result
+
+
+def _deliver(
+    frames: Iterable[Image],
+    video: Recording | None,
+    fps: float,
+    out: PathLike | None,
+    inputs: Sequence[Path],
+    *,
+    precision: str,
+    reference_frame: int | None = None,
+    best_frame: int | None = None,
+) -> Render | AnimationResult:
+    """Return the frames of a result, or write them, with the timing of the driving video."""
+    times = find_uneven_times(video) if video else None
     if out is None:
-        return Render.of_frames(frames, video.fps, times, reference_frame=start)
+        return Render.of_frames(frames, fps, times, reference_frame=reference_frame)
     counter = itertools.count()
     counted = (frame for frame, _ in zip(frames, counter))
-    write_clip(Path(out), counted, video.fps, find_sound(video), times, inputs=paths)
+    write_clip(Path(out), counted, fps, video and find_sound(video), times, inputs=inputs)
     count = next(counter)
+    stated = count + (video.num_unreadable if video else 0)
     return AnimationResult(
-        Path(out),
-        frames=count,
-        stated=count + video.num_unreadable,
-        best_frame=start if best_frame else None,
-        reference_frame=start,
-        lost_frames=problems.get(LOST),
-        limited_frames=problems.get(LIMITED),
-        precision=precision,
+        Path(out), count, stated, best_frame, reference_frame, precision=precision
     )
+
+
+def _limit_batch(batch_size: int, *images: Image | None) -> int:
+    pixels = max(image[..., 0].size for image in images if image is not None)
+    return min(batch_size, max(MAX_BATCH_PIXELS // pixels, 1))
 
 
 def _load_fast(model: Model | PathLike, device: str | None) -> tuple[Model, str, str]:
@@ -345,14 +400,15 @@ def _check_length(video: Recording, reference_frame: int, is_portrait: bool) -> 
 
 
 def _iter_frames(
-    inputs: _Inputs,
+    canvas: Canvas,
+    windows: SubjectWindows | None,
     outputs: Iterable[tuple[Image, Outputs, int]],
     layer: str,
     reference_frame: int | None,
     beside: Drawing | None,
 ) -> Iterator[Image]:
     """Yield the frames of the result; ``beside`` shows the inputs next to each."""
-    canvas, windows, first = inputs.canvas, inputs.windows, None
+    first = None
     for number, (frame, batch, row) in enumerate(outputs):
         centre = windows.destination(number, canvas, reference_frame) if windows else None
         render = canvas.compose(batch, row, layer, centre)
@@ -361,7 +417,7 @@ def _iter_frames(
         else:
             shown = beside.canvas(frame)
             first = first or shown
-            yield _side_by_side(canvas, first, shown.picture, render)
+            yield _side_by_side(canvas, first, shown.picture, put_on_white(render))
 
 
 def _iter_crops(model: Any, video: Recording, window: Crop) -> Iterator[tuple[Image, Image]]:
@@ -472,9 +528,7 @@ def iter_outputs(
     source = drawing.to_tensor([canvas.region])
     start = None if initial is None else drawing.to_tensor([initial])
     draw = start_animation(model, source, start, adapt_scale)
-    num_pixels = max(image[0, 0].numel() for image in (source, start) if image is not None)
-    batch_size = min(batch_size, max(MAX_BATCH_PIXELS // num_pixels, 1))
-    for batch in batched(frames, batch_size, strict=False):
+    for batch in batched(frames, _limit_batch(batch_size, canvas.region, initial), strict=False):
         outputs = draw(drawing.to_tensor([seen for _, seen in batch]))
         for row, (frame, _) in enumerate(batch):
             yield frame, outputs, row

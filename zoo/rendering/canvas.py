@@ -19,8 +19,9 @@ from torch.nn.functional import interpolate
 
 from components.data.media.recording import Recording
 from components.data.media.resize import Crop, check_crop, fit_image, overlap_slices
-from components.data.media.transparency import Colour
+from components.data.media.transparency import Colour, read_opacity, take_off_white
 from components.data.tracking.motion.windows import window_around
+from components.pipelines.articulated import Articulated
 from components.pipelines.head_forecast import HeadForecast
 from components.pipelines.heads import Heads
 from components.rendering.methods import finds_subject
@@ -41,6 +42,7 @@ from zoo.rendering.display_aspect import Image, display_size, resize
 LAYERS = ("mask", "foreground", "background")
 CUTOUT = "subject"  # the foreground with the mask as its transparency
 FEATHER = 0.04  # of a window's side: over this distance a render fades into the picture around it
+MAX_CONTEXT_SIDE = 960  # pixels of the frames before a forecast, which are all in memory
 DISPLAY_SIZE = 256  # pixels; a model's smaller square is enlarged by a whole factor, up to this
 
 
@@ -98,6 +100,12 @@ class Drawing:
             return Canvas(picture, preprocess.window(size), preprocess.border)
         return SquareCanvas(*preprocess.fitted(picture))
 
+    def keep_transparent(self, canvas: Canvas, source: Any) -> Canvas:
+        """Give a canvas the opacity of the image that it was made from, if the model draws that."""
+        if isinstance(self._model, Articulated) and self.background == WHITE:
+            canvas.opacity = read_opacity(source, canvas.picture)
+        return canvas
+
     def find_subject(self, region: Image, where: str) -> Landmarks:
         """Return the pose that a model finds by itself; without one, ValueError names ``where``."""
         pose: Landmarks = self._model.find_subject(self.to_tensor([region]), where, **self._choice)
@@ -136,22 +144,30 @@ class Drawing:
         batch = torch.from_numpy(np.stack(images)).to(parameter.device)
         return batch.permute(0, 3, 1, 2).to(parameter.dtype, copy=True).div_(255)
 
+    def remember(self, frame: Image) -> Image:
+        """Return what a forecast needs of a frame before the last one, which is a small copy."""
+        model = self._model
+        has_background = find_method(model, "iter_forecast") and getattr(
+            model, "context_background", False
+        )
+        if has_background or isinstance(model, HeadForecast):
+            return self.canvas(frame).reduced(MAX_CONTEXT_SIDE).region
+        return self.preprocess.fitted(frame)[0]
+
     def forecast(
         self, context: Sequence[Image], canvas: Canvas, steps: int, where: str, **options: Any
     ) -> Iterable[Outputs]:
-        """Return what follows some frames, the last of which is the canvas.
+        """Return what follows some frames from `remember`, the last of which is the canvas.
 
         Each has its ``render``, and its landmarks and layers if the model gives these.
         """
         model = self._model
         iterate = find_method(model, "iter_forecast")
-        if finds_head := isinstance(model, HeadForecast):
+        size = context[-1].shape[1::-1]  # the images of a folder may differ
+        if isinstance(model, HeadForecast):  # it sees only few frames
             options |= {"where": where, **self._choice}
-        if finds_head or (iterate and getattr(model, "context_background", False)):
-            size = canvas.region_size  # the images of a folder may differ
-            seen = [resize(self.canvas(frame).region, size) for frame in context]
-        else:
-            seen = [self.preprocess.fitted(frame)[0] for frame in context]
+            context, size = [*context[:-1], canvas.region], canvas.region_size
+        seen = [resize(frame, size) for frame in context]
         frames, last = self.to_tensor(seen)[None], self.to_tensor([canvas.region])
         if draws_own_predictions(model):
             predictions: Iterable[Outputs] = model.iter_predictions(frames, steps, last, **options)
@@ -215,9 +231,11 @@ class Canvas:
         size, region_size: (width, height) at which the picture and the region look undistorted.
         magnification: the whole factor by which a small picture is enlarged in a grid.
         find_backdrop: returns `backdrop`; it is called only if that is needed.
+        opacity: (H, W) uint8, of a picture that is partly transparent and was put on white.
     """
 
     magnification = 1
+    opacity: Image | None = None
     find_backdrop: Callable[[], Image | None] | None = None
 
     def __init__(self, picture: Image, window: Crop, border: int = cv2.BORDER_CONSTANT) -> None:
@@ -235,6 +253,13 @@ class Canvas:
     def backdrop(self) -> Image | None:
         """The picture without its subject, if that is known; it replaces a model's background."""
         return self.find_backdrop() if self.find_backdrop else None
+
+    @property
+    def source(self) -> Image:
+        """The `region`, with its `opacity` as a fourth channel if there is one."""
+        if self.opacity is None:
+            return self.region
+        return np.dstack((self.region, Canvas(self.opacity, self.window).region))
 
     def reduced(self, side: int) -> Canvas:
         """Return the window alone, with at most so many pixels along its longer side."""
@@ -281,10 +306,15 @@ class Canvas:
             outputs: with ``render``, and ``layers`` if the model has them.
             row: which of the batch.
             layer: ``render``, ``background``, or, on black, ``mask`` or ``foreground``. With
-                ``subject``, the picture is RGBA.
+                ``subject``, the picture is RGBA, and so is the render of a transparent one.
             centre: (x, y) in pixels to which the window's foreground moves. Without layers there is
                 nothing to put behind the subject, and it stays in its place.
         """
+        if layer == "render" and self.opacity is not None and "opacity" in outputs.extra:
+            alpha = self.opacity.copy()
+            outer, inner = overlap_slices(self.window, alpha)
+            alpha[outer] = _to_frame(outputs.extra["opacity"][row])[inner]
+            return take_off_white(self.paste(need(outputs, "render")[row]), alpha)
         is_moved = centre is not None and outputs.layers is not None
         has_mask = has_field(outputs, "layers.mask")
         if layer == "render" and not (is_moved or (has_mask and self.backdrop is not None)):

@@ -5,13 +5,15 @@ from itertools import chain, islice
 from pathlib import Path
 from typing import Any
 
+import cv2
 import numpy as np
 from numpy.typing import NDArray
 
 from components.data.media.image_stack import ImageStack, is_path
 from components.data.media.recording import IN_MEMORY, Recording
-from components.data.media.transparency import Colour, warn_of_video_alpha
-from components.data.media.video_writer import write_gif, write_video
+from components.data.media.transparency import Colour, put_on_white, warn_of_video_alpha
+from components.data.media.video_writer import TRANSPARENT_SUFFIXES, write_gif, write_video
+from registry.findings import Finding, warn
 from registry.framing import WHITE
 from registry.io.folders import CLIP, FileKind, check_output, claim_file
 from registry.type_aliases import PathLike
@@ -19,6 +21,8 @@ from zoo.rendering.display_aspect import Image, resize
 
 QUANTIZER = 17  # of H.264; the encoder's own choice would blur teeth and eyelids
 SMALL_PIXELS, SMALL_QUANTIZER = 320 * 240, 10  # players enlarge such a video, with its artefacts
+ANIMATION = FileKind(CLIP.name, (*CLIP.suffixes, *TRANSPARENT_SUFFIXES), CLIP.mark)
+OPAQUE_FORMAT = "'{path}' cannot be transparent, so it is put on white. A .webm or .mov can."
 SILENT_SUFFIXES = (".gif", ".tif", ".tiff")
 
 
@@ -72,6 +76,11 @@ def find_sound(clip: Recording) -> Path | None:
     return clip.path if has_sound else None
 
 
+def keeps_transparency(out: Path) -> bool:
+    """Return whether the format of a clip can be transparent."""
+    return out.suffix.lower() in TRANSPARENT_SUFFIXES
+
+
 def write_clip(
     out: Path,
     frames: Iterable[Image],
@@ -83,11 +92,19 @@ def write_clip(
 ) -> None:
     """Write a model's frames as a GIF, which has no sound, or as a video; see ``write_video``."""
     with claim_file(out, inputs=inputs):
+        frames = iter(frames)
+        first = list(islice(frames, 1))
+        frames = chain(first, frames)
+        if keeps_transparency(out):
+            frames = (f if f.shape[2] == 4 else cv2.cvtColor(f, cv2.COLOR_RGB2RGBA) for f in frames)
+            write_video(out, frames, fps, sound, times=times, synthetic=True, transparent=True)
+            return
+        if first and first[0].shape[2] == 4:
+            warn(Finding("opaque_format", OPAQUE_FORMAT, path=out), stacklevel=3)
+        frames = map(put_on_white, frames)
         if out.suffix.lower() == ".gif":
             write_gif(out, frames, fps, times=times, synthetic=True)
         else:
-            frames = iter(frames)
-            first = list(islice(frames, 1))
             is_small = bool(first) and first[0][..., 0].size <= SMALL_PIXELS
-            quantizer, frames = SMALL_QUANTIZER if is_small else QUANTIZER, chain(first, frames)
+            quantizer = SMALL_QUANTIZER if is_small else QUANTIZER
             write_video(out, frames, fps, sound, times=times, quantizer=quantizer, synthetic=True)

@@ -81,10 +81,12 @@ class Editor:
         self._subject = subject
         self._windows: dict[Path, SubjectWindows] = {}
         background = self._drawing.background
+        inputs = list(inputs)
         clips = [open_clip(each, background, f"image {n}") for n, each in enumerate(inputs)]
         if not clips:
             raise ValueError("there are no images. Give at least one.")
         self._clips = {clip.path: clip for clip in clips}
+        self._sources = {clip.path: source for clip, source in zip(clips, inputs)}
         fitted = chain.from_iterable(self._iter_fitted(clip.path) for clip in clips)
         self.frames, self.affines, self.origins = zip(*islice(fitted, MAX_EDITED_FRAMES))
         self.canvas = lru_cache(maxsize=8)(self._open_canvas)
@@ -126,7 +128,7 @@ class Editor:
         self, number: int, region: Image | None = None
     ) -> Callable[[Landmarks], Outputs]:
         """Return a function that draws a frame, or a reduced copy of its region, in poses."""
-        source = self._drawing.to_tensor([self.canvas(number).region if region is None else region])
+        source = self._drawing.to_tensor([self.canvas(number).source if region is None else region])
         renderer: Callable[..., Callable[[Landmarks], Outputs]] = self._renders.renderer
         if self._finds_subject and accepts(renderer, source, source_pose=None):
             # a second search would take time, and find other joints in a reduced copy
@@ -149,7 +151,8 @@ class Editor:
 
         if path in self._windows:
             return self._drawing.narrow(self._windows[path].canvas(position, read()))
-        return self._drawing.reopen((self.frames[number], self.affines[number]), read)
+        canvas = self._drawing.reopen((self.frames[number], self.affines[number]), read)
+        return self._drawing.keep_transparent(canvas, self._sources[path])
 
     @torch.no_grad()
     def draw(
@@ -157,7 +160,8 @@ class Editor:
     ) -> Image:
         """Render a frame from its landmarks as an undistorted picture, (H, W, 3) uint8 RGB.
 
-        With a ``working_size``, it is the whole frame that gives the appearance.
+        With a ``working_size``, it is the whole frame that gives the appearance. A model of people
+        keeps its transparency, as a fourth channel.
 
         Args:
             number: index of the frame that gives the pose.

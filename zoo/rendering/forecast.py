@@ -1,7 +1,7 @@
 """Video prediction: draw the frames that a model expects after a clip."""
 
 from collections import deque
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain
 from pathlib import Path
@@ -9,6 +9,7 @@ from typing import Any
 
 import numpy as np
 
+from components.data.media.recording import Recording
 from components.layers.condition import Choice, find_condition
 from components.pipelines.pose_forecast import PoseForecast
 from components.rendering.methods import find_layer_names
@@ -34,7 +35,7 @@ from zoo.rendering.clip_files import (
     open_clip,
     write_clip,
 )
-from zoo.rendering.display_aspect import Image, scale_to_height, shrink_to
+from zoo.rendering.display_aspect import Image, resize, scale_to_height, shrink_to
 from zoo.rendering.factorization import ALL_LAYERS, draw_panels, draw_rows
 from zoo.rendering.render import Render
 
@@ -119,14 +120,22 @@ def forecast(
     if isinstance(model, PoseForecast):  # it sees a time, whatever the frame rate
         stride, least, most = model.choose_frames(fps)
         options |= {"fps": fps, "stride": stride}
-    context = list(deque(video, maxlen=most))
+    context, last, length = _read_context(video, drawing, most)
     if len(context) < least:
         raise ValueError(
             f"'{name}' has {format_count(len(context), 'frame')}, but {ref} must see {least}."
         )
-    canvas = drawing.canvas(context[-1])
-    drawing.check(context, name)
-    seen = (drawing.canvas(frame).picture for frame in context)
+    canvas = drawing.canvas(last)
+    drawing.check([last], name)
+
+    def iter_last(count: int) -> Iterator[Image]:
+        return (video.read(t) for t in range(length - count, length))
+
+    if isinstance(model, PoseForecast):
+        options["read_earlier"] = lambda age: drawing.to_tensor(
+            [resize(drawing.canvas(next(iter_last(age * stride + 1))).region, canvas.region_size)]
+        )
+    seen = (drawing.canvas(frame).picture for frame in iter_last(len(context)))
     given = slice((len(context) - 1) % stride, None, stride)
     if times is not None:
         times = times[-len(context) :] - times[-len(context)]
@@ -151,6 +160,20 @@ def forecast(
         return Render.of_frames(output, fps, times, seen=len(context))
     write_clip(Path(out), output, fps, times=times, inputs=paths)
     return ForecastResult(Path(out), len(context), frames)
+
+
+def _read_context(video: Recording, drawing: Drawing, most: int) -> tuple[list[Image], Image, int]:
+    """Return small copies of the last frames of a clip, the very last one, and the clip's length."""
+    context, last, length = deque[Image](maxlen=most), np.empty((0, 0, 3), np.uint8), 0
+    # A long clip is not reduced frame by frame, unless its header has overstated its length.
+    for start in dict.fromkeys((max(video.expected_length - 2 * most, 0), 0)):
+        context.clear()
+        for length, last in enumerate(video, 1):
+            if length > start:
+                context.append(drawing.remember(last))
+        if len(context) == most:
+            break
+    return list(context), last, length
 
 
 def _parse_condition(model: Model, ref: str, condition: Choice) -> dict[str, Any]:

@@ -9,11 +9,12 @@ from typing import Any
 
 import numpy as np
 
+from components.data.media.transparency import put_on_white
 from components.data.media.video import DEFAULT_FPS
 from components.visualization.images import encode_png, write_png
-from registry.io.folders import CLIP, PICTURE, check_output, claim_file
+from registry.io.folders import PICTURE, check_output, claim_file
 from registry.type_aliases import Array, PathLike
-from zoo.rendering.clip_files import write_clip
+from zoo.rendering.clip_files import ANIMATION, write_clip
 from zoo.rendering.display_aspect import Image, shrink_to
 
 MAX_CLIP_BYTES = 2**31  # of the frames that are kept in memory
@@ -80,14 +81,14 @@ class Render(np.ndarray):
         return array[()] if return_scalar else array.view(np.ndarray)
 
     def save(self, path: PathLike) -> None:
-        """Write a picture as .png, or a clip as .mp4 or .gif, with a note that it is synthetic.
+        """Write a picture as .png, or a clip as .mp4, .gif, .webm or .mov, marked as synthetic.
 
         Raises:
             ValueError: the suffix is another, or the file exists and is no earlier result.
         """
         path, pixels = Path(path), np.asarray(self)
         if self.ndim == 4:
-            check_output(path, CLIP, flag="the path")
+            check_output(path, ANIMATION, flag="the path")
             write_clip(path, pixels, self.fps, times=self.times, inputs=())
         else:
             check_output(path, PICTURE, flag="the path")
@@ -101,9 +102,9 @@ class Render(np.ndarray):
         return encode_png(_shrink(self, PICTURE_SIDE), synthetic=True)
 
     def _repr_html_(self) -> str | None:
-        if not (self.shape[3:] == (3,) and self.size and self.dtype == np.uint8):
+        if not (self.shape[3:] in ((3,), (4,)) and self.size and self.dtype == np.uint8):
             return None
-        frames = (_shrink(frame, CLIP_SIDE) for frame in self)
+        frames = (put_on_white(_shrink(frame, CLIP_SIDE)) for frame in self)
         with TemporaryDirectory() as folder:
             file = Path(folder, "clip.mp4")
             write_clip(file, frames, self.fps, times=self.times, inputs=())

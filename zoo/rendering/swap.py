@@ -110,13 +110,14 @@ def _measure_cell(editor: Editor, scale: int) -> tuple[int, int]:
 def _draw_grid(editor: Editor) -> Image:
     count, scale = len(editor.frames), editor.canvas(0).magnification
     width, height = _measure_cell(editor, scale)
-    grid = np.full(((count + 1) * height, (count + 1) * width, 3), 255, np.uint8)
+    is_transparent = any(editor.canvas(number).opacity is not None for number in range(count))
+    grid = np.full(((count + 1) * height, (count + 1) * width, 3 + is_transparent), 255, np.uint8)
 
     def put(image: Image, row: int, column: int) -> None:
         image = image.repeat(scale, 0).repeat(scale, 1)
         rows, columns = image.shape[:2]
         top, left = row * height + (height - rows) // 2, column * width + (width - columns) // 2
-        grid[top : top + rows, left : left + columns] = image
+        grid[top : top + rows, left : left + columns, : image.shape[2]] = image
 
     for number in range(count):
         put(original := editor.original(number), 0, number + 1)

@@ -4,10 +4,11 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+import cv2
 import numpy as np
 from PIL import Image, ImageOps
 
-from components.data.media.files import is_video
+from components.data.media.files import is_image, is_video
 from components.data.media.images import (
     PILLOW_ERRORS,
     Pixels,
@@ -17,7 +18,7 @@ from components.data.media.images import (
 )
 from components.data.media.video import VideoReader
 from registry.findings import Finding
-from registry.framing import STORED
+from registry.framing import STORED, WHITE
 from registry.runtime.progress import write_line
 
 Colour = tuple[int, int, int]
@@ -48,6 +49,32 @@ def blend(rgba: Pixels, background: Colour) -> Pixels:
     image = Image.fromarray(rgba)
     backdrop = Image.new("RGB", image.size, background)
     return np.array(Image.composite(image.convert("RGB"), backdrop, image.getchannel("A")))
+
+
+def put_on_white(image: Pixels) -> Pixels:
+    """Return an image (H, W, 3 or 4) uint8 as (H, W, 3)."""
+    return blend(image, WHITE) if image.shape[2] == 4 else image
+
+
+def take_off_white(image: Pixels, opacity: Pixels) -> Pixels:
+    """Undo `blend` on white: (H, W, 3) and (H, W) uint8 -> (H, W, 4)."""
+    # On black, the colours are multiplied by the opacity, which is Pillow's mode RGBa.
+    on_black = cv2.subtract(image, cv2.merge([OPAQUE - opacity] * 3))
+    premultiplied = np.dstack((on_black, opacity)).tobytes()
+    return np.array(Image.frombytes("RGBa", opacity.shape[::-1], premultiplied).convert("RGBA"))
+
+
+def read_opacity(source: object, picture: Pixels) -> Pixels | None:
+    """Return the opacity (H, W) of the file, PIL image or array that a picture was read from.
+
+    It is None if that is opaque, or is no single image.
+    """
+    if isinstance(source, np.ndarray) and source.dtype == np.uint8 and source.shape[2:] == (4,):
+        source = Image.fromarray(source)
+    rgba = to_rgba(source) if isinstance(source, Image.Image) else None
+    if isinstance(source, (str, Path)) and is_image(Path(source)):
+        rgba = read_rgba(source)
+    return None if rgba is None or rgba.shape[:2] != picture.shape[:2] else rgba[..., 3].copy()
 
 
 def read_on(

@@ -71,6 +71,8 @@ LIMBS = (
     ((HIPS, KNEES, ANKLES), (THIGHS, SHINS)),
 )
 SHOULDER_WIDTH = 0.35  # metres
+# Metres by which each part lies before the trunk, in a view from the front.
+USUAL_DEPTHS = (0, 0.02, *(0.05,) * 2, *(0.15,) * 2, *(0.2,) * 2, *(-0.02,) * 2, *(-0.03,) * 2)
 
 
 def get_partner(part: int) -> int:

@@ -1,95 +1,178 @@
-"""Turn the frames of a clip into poses of the person in a picture."""
+"""Turn the joints of a clip into poses of the person in a picture."""
 
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass
 
+import numpy as np
 import torch
 from torch import Tensor
 
-from components.ops.image import windows
+from components.ops.confidence import MIN_SCORE
+from components.rendering.bodies.anatomy import (
+    FOREARMS,
+    HANDS,
+    JOINTS,
+    NECK,
+    SHOULDERS,
+    USUAL_DEPTHS,
+)
 from components.rendering.bodies.finding import PersonFinder
-from components.rendering.bodies.geometry import has_hips, measure_size, place_pose
-from registry.contract import Landmarks
+from components.rendering.bodies.geometry import MIN_CONFIDENCE, is_shown
+from components.rendering.bodies.placing import place_as_driver, place_on_own_ground
+from components.rendering.bodies.retargeting import complete_joints, turn_bones
+from components.rendering.bodies.skeleton import (
+    LEG_BONES,
+    TRUNK_BONE,
+    Skeleton,
+    find_bones,
+)
+from registry.contract import Landmarks, need
 from registry.findings import Finding, warn
+from registry.type_aliases import Array
 
-MAX_JUMP = 0.5  # of a crop from one frame to the next, in its sides
-KEYFRAME_INTERVAL = 4  # the network sees the frames between only if the motion is not smooth
-MAX_MOVE = 0.3  # metres times frames, since the error of a straight path grows with both
-CROP_SIZE = 32  # at which frames are compared
-MAX_BLEND_ERROR = 0.4  # as a share of the difference between two keyframes
-PIXEL_NOISE = 0.003  # is allowed on top of that, so that a still person counts as smooth
-BLENDED = ("window", "hands")
+USUAL_FPS = 25.0
+MAX_BUILD_RATIO = 1.25  # between two measures of one person's legs, relative to the trunk
+MIN_FRONTAL_FACING = 0.3
+MAX_REMEMBERED_FRAMES = 250
 LOST = Finding(
     "lost_person",
-    "no person is found in some frames of the clip, and the result stands still there.",
+    "no person is found in some frames of the clip. Their poses follow from the frames around.",
 )
-JUMPED = Finding(
-    "other_person",
-    "the person of the clip jumps to another place, and may be somebody else there. To keep to one "
-    "person, give a box around them with --driving-box.",
-)
+
+
+@dataclass(frozen=True, slots=True)
+class ClipJoints:
+    """The joints of one person in a clip.
+
+    Attributes:
+        xy: (T, 15, 2) in pixels from the frame's corner; NaN where they are unknown. Some frame
+            must have the neck and the shoulders.
+        size: width and height of the frames.
+        fps: their number per second.
+        camera: (T - 1, 2, 3), where the background of each frame lies in the next; None if still.
+        is_own_scene: the picture that it drives shows the same place, and a person of that look.
+    """
+
+    xy: Array
+    size: tuple[float, float]
+    fps: float = USUAL_FPS
+    camera: Array | None = None
+    is_own_scene: bool = False
+
+    @classmethod
+    def of_poses(cls, poses: Landmarks) -> ClipJoints:
+        """Return those of T poses of whole pictures, as ``PersonFinder`` gives them."""
+        width, height = (2 * need(poses, "extra.half_size")[0]).tolist()
+        return cls(to_known_pixels(poses), (width, height))
+
+
+def to_known_pixels(poses: Landmarks) -> Array:
+    """Return the joints (T, 15, 2) of poses in pixels from the corner; NaN if they are not seen."""
+    is_known = is_shown(poses) & (need(poses, "extra.confidence") > MIN_CONFIDENCE)
+    is_known[:, [NECK, *SHOULDERS]] = True  # all else hangs on these
+    xy = (poses.xy + 1) * need(poses, "extra.half_size")[:, None]
+    return np.asarray(xy.where(is_known[..., None], torch.nan).detach().double().cpu())
+
+
+def retarget_clip(source: Landmarks, clip: ClipJoints, absolute: bool = False) -> Landmarks:
+    """Return the T poses that a picture's person takes, for ``motions/body_parts``.
+
+    Args:
+        source: the pose of the picture, as ``PersonFinder`` gives it.
+        clip: what drives it.
+        absolute: the person takes the place and the size of the clip's, whose frames are fitted
+            into the picture. They do so in any case if the clip shows that very person and scene.
+    """
+    own_xy = to_known_pixels(source)[0]
+    size = 2 * need(source, "extra.half_size")[0].double().cpu().numpy()
+    fitted = (clip.xy - np.divide(clip.size, 2)) * (size / clip.size).min() + size / 2
+    facing = need(source, "extra.facing")[0].tolist()
+    posed = turn_bones(
+        own_xy, fitted if absolute or clip.is_own_scene else clip.xy, clip.fps, facing[0]
+    )
+    is_mirrored, scales = posed.is_mirrored, np.ones(len(clip.xy))
+    has_legs = all(np.isfinite(find_bones(xy)[:, LEG_BONES]).any() for xy in (own_xy[None], fitted))
+    if clip.is_own_scene and (not has_legs or _have_one_build(posed.own, posed.driver)):
+        # Its joints already have the picture's proportions, and say more than their bones do.
+        xy, is_mirrored = complete_joints(fitted), False
+        scales = posed.driver.sizes / posed.own.sizes[0]
+    elif absolute:
+        xy, scales = place_as_driver(posed, fitted)
+    else:
+        xy = place_on_own_ground(posed, own_xy, clip.xy, clip.fps, clip.camera, size[0])
+
+    like = source.xy
+    is_known = like.new_tensor(np.isfinite(xy[..., 0])) > 0
+    score = torch.where(is_known, 1.0, MIN_SCORE).to(like)
+    extra = {
+        "confidence": score,
+        "scale": like.new_tensor(scales),
+        "width": like.new_tensor(posed.widths),
+        "mirrored": like.new_full((len(xy),), is_mirrored),
+        "depths": _choose_depths(source).expand(len(xy), -1),
+        "half_size": source.extra["half_size"].expand(len(xy), -1),
+    }
+    normalized = like.new_tensor(2 * xy / size - 1).where(is_known[..., None], like)
+    return Landmarks(xy=normalized, score=score, extra=extra)
+
+
+def _have_one_build(first: Skeleton, second: Skeleton) -> bool:
+    legs = [each.lengths[LEG_BONES].sum() / each.lengths[TRUNK_BONE] for each in (first, second)]
+    return bool(max(legs) / min(legs) < MAX_BUILD_RATIO)
+
+
+def _choose_depths(source: Landmarks) -> Tensor:
+    """Return the order (1, P) of the parts. A picture cannot turn, so it is the picture's own.
+
+    The hands of somebody who faces the camera pass in front of the body, wherever they rest.
+    """
+    depths = need(source, "extra.depths").clone()
+    if source.extra["facing"][0, 1] > MIN_FRONTAL_FACING:
+        lower_arms = [*FOREARMS, *HANDS]
+        depths[:, lower_arms] = depths[:, lower_arms].clamp_min(0) + depths.new_tensor(
+            [USUAL_DEPTHS[part] for part in lower_arms]
+        )
+    return depths
 
 
 class ClipDriver:
     """Follows one person through the frames (T, 3, H, W) of all its calls, and returns the poses.
 
-    Where the motion is smooth, the poses between the keyframes of a call are interpolated.
+    The skeleton is fitted to the frames so far, so one call with the whole clip is best.
 
     Args:
         finder: finds that person.
         source_pose: that of the picture.
-        initial: the frame (1, 3, H, W) whose person gets the place and the size of the picture's.
-            If it shows nobody, the first frame with a person serves. With None, the frames are
-            fitted into the picture instead.
+        absolute: see `retarget_clip`.
     """
 
-    def __init__(
-        self, finder: PersonFinder, source_pose: Landmarks, initial: Tensor | None
-    ) -> None:
-        self._finder, self._source_pose = finder, source_pose
-        self._is_anchored = initial is not None
-        self._anchor = None if initial is None else finder.find(initial)
-        self._last = self._anchor
-        self._last_frame: Tensor | None = None
-        self._placed = place_pose(source_pose, source_pose, None)
-        self._told: set[str] = set()
+    def __init__(self, finder: PersonFinder, source_pose: Landmarks, absolute: bool) -> None:
+        self._finder, self._source_pose, self._absolute = finder, source_pose, absolute
+        self._last: Landmarks | None = None
+        self._xy = np.empty((0, len(JOINTS), 2))
 
     @torch.no_grad()
     def __call__(self, frames: Tensor) -> Landmarks:
-        poses = list[Landmarks]()
-        while len(poses) < len(frames):
-            found = self._follow(frames[len(poses) :])
-            poses += [self._place(pose) for pose in found]
-            self._last_frame = frames[len(poses) - 1].clone()
-        return join_poses(poses)
+        xy = np.full((len(frames), len(JOINTS), 2), np.nan)
+        for t, frame in enumerate(frames.split(1)):
+            self._last = self._finder.follow(frame, self._last)
+            if self._last is not None:
+                xy[t] = to_known_pixels(self._last)[0]
+        if np.isnan(xy[:, NECK]).any():
+            warn(LOST, stacklevel=3)
+        self._xy = np.concatenate((self._xy[-MAX_REMEMBERED_FRAMES:], xy))
+        clip = ClipJoints(self._xy, (frames.shape[3], frames.shape[2]))
+        if np.isnan(self._xy).all():  # the picture stays as it is
+            own = ClipJoints.of_poses(self._source_pose)
+            clip = ClipJoints(own.xy.repeat(len(frames), axis=0), own.size, is_own_scene=True)
+        poses = retarget_clip(self._source_pose, clip, self._absolute)
+        return select_poses(poses, slice(-len(frames), None))
 
-    def _follow(self, frames: Tensor) -> Sequence[Landmarks | None]:
-        """Return the pose of the first of these frames, or those up to the next keyframe."""
-        first = self._last
-        if first is not None and self._last_frame is not None:
-            clip = [self._last_frame, *frames[:KEYFRAME_INTERVAL]]
-            if (gap := _count_blended(clip, first.extra["window"][0])) > 1:
-                last = self._finder.follow(frames[gap - 1 : gap], first)
-                if last is not None and gap * _measure_move(first, last) <= MAX_MOVE:
-                    return [_blend(first, last, step / gap) for step in range(1, gap + 1)]
-        return [self._finder.follow(frames[:1], first)]
 
-    def _place(self, pose: Landmarks | None) -> Landmarks:
-        last, self._last = self._last, pose
-        if pose is None:
-            self._warn_once(LOST)
-            return self._placed
-        if last is not None and last is not self._anchor and _is_far(pose, last):
-            self._warn_once(JUMPED)
-        if self._is_anchored and self._anchor is None:
-            self._anchor = pose
-        self._placed = place_pose(pose, self._source_pose, self._anchor)
-        return self._placed
-
-    def _warn_once(self, finding: Finding) -> None:
-        if finding not in self._told:
-            self._told.add(finding)
-            warn(finding, stacklevel=4)
+def select_poses(poses: Landmarks, rows: slice) -> Landmarks:
+    """Return some of the poses of `retarget_clip`."""
+    extra = {name: values[rows] for name, values in poses.extra.items()}
+    return Landmarks(xy=poses.xy[rows], score=need(poses, "score")[rows], extra=extra)
 
 
 def join_poses(poses: Sequence[Landmarks]) -> Landmarks:
@@ -97,41 +180,3 @@ def join_poses(poses: Sequence[Landmarks]) -> Landmarks:
     extra = {name: torch.cat([pose.extra[name] for pose in poses]) for name in poses[0].extra}
     xy, score = (torch.cat([getattr(pose, name) for pose in poses]) for name in ("xy", "score"))
     return Landmarks(xy=xy, score=score, extra=extra)
-
-
-def _count_blended(frames: Sequence[Tensor], window: Tensor) -> int:
-    """Return how far the next keyframe may lie from the first of these frames (3, H, W).
-
-    Within the window, each frame between the two must look like a linear blend of them.
-    """
-    crops = torch.cat([windows.cut(frame[None], window, CROP_SIZE) for frame in frames])
-    for gap in range(len(crops) - 1, 1, -1):
-        shares = torch.linspace(0, 1, gap + 1).to(crops)[:, None, None, None]
-        errors = _measure_rms(crops[: gap + 1] - torch.lerp(crops[0], crops[gap], shares))
-        if errors.max() <= MAX_BLEND_ERROR * _measure_rms(crops[gap] - crops[0]) + PIXEL_NOISE:
-            return gap
-    return 1
-
-
-def _measure_move(first: Landmarks, last: Landmarks) -> float:
-    """Return the largest displacement of a joint in metres, weighted by its confidence."""
-    xy, later = (pose.xy * pose.extra["half_size"] for pose in (first, last))
-    weights = torch.minimum(first.extra["confidence"], last.extra["confidence"])
-    return float((weights * (later - xy).norm(dim=-1)).max() / measure_size(xy, has_hips(first)))
-
-
-def _measure_rms(images: Tensor) -> Tensor:
-    return images.square().mean(dim=(-3, -2, -1)).sqrt()
-
-
-def _blend(first: Landmarks, last: Landmarks, share: float) -> Landmarks:
-    """Interpolate two poses linearly. Fields that cannot be blended come from the nearer one."""
-    nearer = first if share < 0.5 else last
-    blended = {name: torch.lerp(first.extra[name], last.extra[name], share) for name in BLENDED}
-    xy = torch.lerp(first.xy, last.xy, share)
-    return replace(nearer, xy=xy, extra={**nearer.extra, **blended})
-
-
-def _is_far(pose: Landmarks, last: Landmarks) -> bool:
-    new, old = pose.extra["window"][0], last.extra["window"][0]
-    return bool(((new[:, 2] - old[:, 2]).abs() > 2 * MAX_JUMP * old.diagonal()).any())

@@ -1,4 +1,4 @@
-"""Measure poses, and put one person's pose into the picture of another.
+"""Measure single poses.
 
 Legend: B poses, K joints. Positions are in pixels from the middle of a picture, unless they are
 those of Landmarks.
@@ -22,13 +22,15 @@ from components.rendering.bodies.anatomy import (
     SHOULDERS,
     TRUNK,
     WRISTS,
+    get_partner,
 )
-from registry.contract import Landmarks, need
+from registry.contract import Landmarks
 
 EPSILON = 1e-6
 MIN_SHOWN_SCORE = 10 * MIN_SCORE  # a joint that is outside the picture has less
 EDIT_TOLERANCE = 1e-3
-SIZE_TOLERANCE = 0.1  # of the logarithm of a size; a smaller change is taken for noise
+DONOR_AREA_RATIO = 2.2  # a partner that shows this much more is drawn in a part's place
+MIN_CONFIDENCE = 0.15  # of a joint whose place counts as known
 
 
 def get_half_size(images: Tensor) -> Tensor:
@@ -92,6 +94,13 @@ def has_hips(*poses: Landmarks) -> Tensor:
     return torch.stack(shown).all(dim=0)
 
 
+def choose_donors(areas: Tensor) -> Tensor:
+    """Return the part (B, P) that each is drawn from, given the areas (B, P) that they show."""
+    own = torch.arange(len(PARTS), device=areas.device)
+    partners = own.new_tensor([get_partner(index) for index in range(len(PARTS))])
+    return torch.where(areas[:, partners] > DONOR_AREA_RATIO * areas, partners, own)
+
+
 def trust_moved(pose: Landmarks, found: Landmarks) -> Landmarks:
     """Return an edited copy of a pose with full confidence in the joints that were moved."""
     own, confidence = (each.extra.get("confidence") for each in (pose, found))
@@ -103,34 +112,3 @@ def trust_moved(pose: Landmarks, found: Landmarks) -> Landmarks:
         return pose  # it is another pose
     is_moved = (pose.xy - found.xy).norm(dim=-1) > EDIT_TOLERANCE
     return replace(pose, extra={**pose.extra, "confidence": torch.where(is_moved, 1.0, own)})
-
-
-def place_pose(pose: Landmarks, source: Landmarks, anchor: Landmarks | None) -> Landmarks:
-    """Return poses of another picture as those of the source's, with their ``scale`` to its body.
-
-    Args:
-        pose: B poses of one picture or clip. Like the others, it has the ``half_size`` of that.
-        source: the pose of the person who is to be drawn.
-        anchor: the pose, of the same picture or clip, that gets the place and the size of the
-            source's. With None, that whole picture is fitted into the source's instead.
-    """
-    half, own_half = (need(each, "extra.half_size")[:, None] for each in (pose, source))
-    xy, own = pose.xy * half, source.xy * own_half
-    if anchor is None:
-        xy = xy * (own_half / half).amin(dim=-1, keepdim=True)
-    else:
-        start, with_hips = anchor.xy * half[:1], has_hips(anchor, source)
-        factor = measure_size(own, with_hips) / measure_size(start, with_hips)
-        origin, destination = (_find_root(each, with_hips) for each in (start, own))
-        xy = destination + factor[:, None, None] * (xy - origin)
-    with_hips = has_hips(pose, source)
-    growth = (measure_size(xy, with_hips) / measure_size(own, with_hips)).log()
-    scale = ignore_small(growth[:, None], SIZE_TOLERANCE)[:, 0].exp()
-    extra = {**pose.extra, "scale": scale, "half_size": own_half[:, 0].expand(len(xy), -1)}
-    return replace(pose, xy=xy / own_half, prob=None, extra=extra)
-
-
-def _find_root(xy: Tensor, with_hips: Tensor) -> Tensor:
-    """Return the point (B, 1, 2) between the hips, or else that between the shoulders."""
-    hips, shoulders = (xy[:, pair].mean(dim=1, keepdim=True) for pair in (HIPS, SHOULDERS))
-    return torch.where(with_hips[:, None, None], hips, shoulders)

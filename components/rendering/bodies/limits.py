@@ -1,23 +1,32 @@
 """Say which poses a picture of a person cannot give."""
 
-import math
 from collections.abc import Iterator
 
+import torch
 from torch import Tensor
 
 from components.ops.image import windows
 from components.ops.segments import squared_distances
 from components.rendering.bodies.anatomy import (
+    FOREARMS,
     HANDS,
     HEAD,
     HEAD_TOP,
-    NECK,
     PARTS,
     SHINS,
     THIGHS,
+    UPPER_ARMS,
     get_partner,
 )
-from components.rendering.bodies.geometry import has_hips, is_shown, measure_size, to_unit
+from components.rendering.bodies.geometry import (
+    EDIT_TOLERANCE,
+    MIN_CONFIDENCE,
+    choose_donors,
+    has_hips,
+    is_shown,
+    measure_size,
+    to_unit,
+)
 from registry.contract import Landmarks, need
 from registry.findings import Finding
 
@@ -26,6 +35,11 @@ MIN_FACING = 0.5  # length of a direction that is sure enough to judge a turn by
 MIN_SHOWN_SHARE = 0.1  # of the area of an adult's part
 MIN_HEAD_SHARE = 0.4  # of the box around an adult's head
 MAX_BONE_DISTANCE = 0.25  # metres from a leg's bone, within which its foot and its clothes lie
+BORDER_TOLERANCE = 0.02  # of half the picture's side
+HIDDEN = (
+    "the picture hides the {parts}, or where it ends, so that cannot be drawn in its new place. "
+    "Give a picture that shows it; edit --layer all shows the joints."
+)
 TURNED = (
     "the pose is turned by about {degrees} degrees from the picture, which does not show that side "
     "of the person, so the result may be twisted. Give a picture that faces the same way."
@@ -41,7 +55,8 @@ HEADLESS = Finding(
 )
 LEAVES = Finding(
     "leaves_picture",
-    "the pose takes the person out of the picture. Give a picture with more room around them.",
+    "the pose takes the person, or a limb, out of the picture. Give a picture with more room around "
+    "them.",
 )
 
 
@@ -51,23 +66,56 @@ def find_limits(source: Landmarks, pose: Landmarks) -> Iterator[Finding]:
     is_cut_out = need(source, "extra.areas")[:, HEAD] >= MIN_HEAD_SHARE * head.length * head.width
     if (is_shown(source)[:, HEAD_TOP] & ~is_cut_out).any():
         yield HEADLESS
-    if (is_shown(pose)[:, NECK] & (pose.xy[:, NECK].abs() > 1).any(dim=-1)).any():
+    is_known, was_known = (_is_known(each) for each in (pose, source))
+    is_inside = (pose.xy.abs() <= 1).all(dim=-1)
+    is_beyond = (pose.xy.abs() > 1 + BORDER_TOLERANCE).any(dim=-1)
+    if (is_known & was_known & is_beyond & (source.xy.abs() <= 1).all(dim=-1)).any():
         yield LEAVES
-    if "facing" in pose.extra:
-        directions = need(source, "extra.facing"), pose.extra["facing"]
-        is_sure = math.prod(each.norm(dim=-1) >= MIN_FACING for each in directions)
-        cosines = (to_unit(directions[0]) * to_unit(directions[1])).sum(dim=-1)
-        degrees = float((cosines.clamp(-1, 1).acos().rad2deg() * is_sure).max())
-        if degrees > MAX_TURN_DEG:
-            yield Finding("turned_pose", TURNED, degrees=int(round(degrees, -1)))
-    is_wanted = is_shown(pose) & (pose.xy.abs() <= 1).all(dim=-1)
+    if (degrees := _measure_turn(source, pose)) > MAX_TURN_DEG:
+        yield Finding("turned_pose", TURNED, degrees=int(round(degrees, -1)))
+
+    areas, is_wanted = need(source, "extra.areas"), is_shown(pose) & is_inside
     missing = {
         PARTS[index].name.split(maxsplit=1)[-1] + "s": None
         for index in (*HANDS, *SHINS)
-        if (is_wanted[:, PARTS[index].end] & _lacks(need(source, "extra.areas"), index)).any()
+        if (is_wanted[:, PARTS[index].end] & _lacks(areas, index)).any()
     }
     if missing:
         yield Finding("missing_parts", MISSING, parts=" and ".join(missing))
+    is_moved = is_known & is_inside & ((pose.xy - source.xy).norm(dim=-1) > EDIT_TOLERANCE)
+    is_copied = choose_donors(areas) != torch.arange(len(PARTS), device=areas.device)
+    hidden = [
+        PARTS[index].name
+        for index in (*UPPER_ARMS, *FOREARMS, *THIGHS, *SHINS)
+        if (is_moved[:, PARTS[index].end] & ~is_copied[:, index] & _hides(source, index)).any()
+    ]
+    if hidden and not missing:
+        yield Finding("hidden_limb", HIDDEN, parts=" and the ".join(hidden))
+
+
+def _is_known(pose: Landmarks) -> Tensor:
+    return is_shown(pose) & (pose.extra.get("confidence", 1.0) > MIN_CONFIDENCE)
+
+
+def _hides(source: Landmarks, index: int) -> Tensor:
+    """Return which pictures (B,) do not show a part, or not where it ends."""
+    part = PARTS[index]
+    is_faint = source.extra["areas"][:, index] < MIN_SHOWN_SHARE * part.length * part.width
+    return is_faint | ~_is_known(source)[:, part.end]
+
+
+def _measure_turn(source: Landmarks, pose: Landmarks) -> float:
+    """Return the most degrees by which a pose is turned about its axis from the picture's."""
+    own = need(source, "extra.facing")
+    is_sure = own.norm(dim=-1) >= MIN_FACING
+    if "width" in pose.extra:  # it was retargeted, and so a view from behind is no turn
+        turns = pose.extra["width"].acos() - to_unit(own)[:, 1].abs().clamp_max(1).acos()
+    elif "facing" in pose.extra:
+        is_sure = is_sure & (pose.extra["facing"].norm(dim=-1) >= MIN_FACING)
+        turns = (to_unit(own) * to_unit(pose.extra["facing"])).sum(dim=-1).clamp(-1, 1).acos()
+    else:
+        return 0.0
+    return float((turns.abs().rad2deg() * is_sure).max())
 
 
 def _lacks(areas: Tensor, index: int) -> Tensor:

@@ -30,6 +30,7 @@ SURE_SCORE = 0.75  # a point with this score in both keyframes must arrive
 SHORT_SPAN = 4  # frames
 SHORT_TOLERANCES, LONG_TOLERANCES = (1.5, 3.0), (1.0, 1.5)
 MAX_BLENDED_ERROR = 3.0  # the same factor; the mean of nearer tracks is better than either
+CLEARLY_NEARER = 0.5  # a pair is also exchanged if that leaves at most this share of its errors
 SCORE_EXPONENT = 3  # how strongly a carried point follows the surer of its two keyframes
 
 
@@ -144,7 +145,9 @@ def _match_sides(forward: Array, backward: Array, pairs: Pairs, max_error: float
     for pair in map(list, pairs):
         kept = _arrival_errors(forward[:, pair], backward[:, pair])
         exchanged = _arrival_errors(forward[:, pair], backward[:, pair[::-1]])
-        if (exchanged <= max_error).all() and not (kept <= max_error).all():
+        arrives = (exchanged <= max_error).all() and not (kept <= max_error).all()
+        # Otherwise both would glide across the body, which looks like a turn.
+        if arrives or exchanged.max() < CLEARLY_NEARER * kept.min():
             order[pair] = pair[::-1]
     return order
 

@@ -4,10 +4,11 @@ Two passes of Viterbi do so. The first exchanges the sides of whole poses. The s
 pair of joints two of the peaks of both their heatmaps, and avoids giving both the same one.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
 import numpy as np
 
+from components.ops.stats.viterbi import viterbi
 from registry.type_aliases import Array
 
 Pairs = Sequence[Sequence[int]]  # the indices of each left keypoint and its right partner
@@ -15,6 +16,8 @@ Pairs = Sequence[Sequence[int]]  # the indices of each left keypoint and its rig
 # Costs are in nats, and lengths in sides of the person's crop.
 USUAL_STEP = 0.03  # of a joint from one frame to the next, relative to the body
 POSE_FLIP_COST = 1.0  # for each frame whose sides are exchanged, times its mean score
+BACK_VIEW_COST = 0.3  # for each frame; in doubt, a person faces the camera
+BACK_VIEW_WIDTH = 0.05  # by which the left joints then lie to the left, on average
 JOINT_FLIP_COST = 0.5  # for a joint that takes a peak of its partner
 SAME_PLACE = 0.04
 SAME_PLACE_COST = 2.0
@@ -50,6 +53,8 @@ def _find_flipped_poses(points: Array, body_moves: Array, crop_side: float) -> A
     changed = _move_cost(found[:, :, ::-1] - expected, crop_side).sum(axis=(1, 2))
     transitions = np.array([[kept, changed], [changed, kept]]).transpose(2, 0, 1)
     costs = np.outer(scores.mean(axis=(1, 2)), (0, POSE_FLIP_COST))
+    widths = (points[:, :, 0, 0] - points[:, :, 1, 0]).mean(axis=1) / (BACK_VIEW_WIDTH * crop_side)
+    costs += BACK_VIEW_COST * np.outer(widths, (-1, 1)).clip(0, 1)
     return viterbi(costs, transitions).astype(bool)
 
 
@@ -78,21 +83,3 @@ def _move_cost(offsets: Array, crop_side: float) -> Array:
     """Return the heavy-tailed cost (...) of moves (..., 2) in pixels."""
     squared_steps = np.square(offsets / (USUAL_STEP * crop_side)).sum(axis=-1)
     return np.asarray(np.log1p(squared_steps))
-
-
-def viterbi(costs: Array, transitions: Iterable[Array]) -> Array:
-    """Return the cheapest states of each of any number of independent chains.
-
-    Shapes: costs (T, ..., S), T - 1 transitions (..., to, from) -> (T, ...)
-    """
-    total = costs[0].astype(np.float64)
-    previous = np.zeros(costs.shape, np.uint8)
-    for t, transition in enumerate(transitions, start=1):
-        paths = total[..., None, :] + transition
-        previous[t] = paths.argmin(axis=-1)
-        total = paths.min(axis=-1) + costs[t]
-    states = np.full(costs.shape[:-1], total.argmin(axis=-1))
-    chains = np.indices(states.shape[1:], sparse=True)
-    for t in range(len(costs) - 1, 0, -1):
-        states[t - 1] = previous[t, *chains, states[t]]
-    return states

@@ -11,10 +11,11 @@ import numpy as np
 from numpy.lib.stride_tricks import sliding_window_view
 from numpy.typing import ArrayLike
 
+from components.ops.stats.viterbi import viterbi
 from registry.thresholds import DEFAULT_THRESHOLDS, PredictThresholds
 from registry.type_aliases import Array
 from zoo.inference.chain.estimates import Estimates
-from zoo.inference.chain.left_right import Pairs, choose_sides, viterbi
+from zoo.inference.chain.left_right import Pairs, choose_sides
 
 NUM_PEAKS = 3
 MIN_POSE_POINTS = 3  # whose median tells how the whole pose has moved

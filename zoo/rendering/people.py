@@ -1,0 +1,184 @@
+"""Animate a person: predict the joints of a whole clip, and retarget them to the picture."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from itertools import repeat
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+
+from components.data.formats.regions import Regions, parse_regions
+from components.data.media.recording import Recording
+from components.data.media.resize import Crop, check_crop
+from components.data.media.video import DEFAULT_FPS
+from components.pipelines.articulated import NOBODY
+from components.rendering.bodies.anatomy import JOINTS, NECK, SHOULDERS
+from components.rendering.bodies.driving import (
+    LOST,
+    ClipJoints,
+    retarget_clip,
+    select_poses,
+    to_known_pixels,
+)
+from components.rendering.bodies.geometry import MIN_CONFIDENCE
+from components.rendering.bodies.scene import survey_scene
+from components.rendering.bodies.skeleton import LIMB_PARTS, select_joints
+from registry.contract import Landmarks, Outputs
+from registry.findings import Finding, warn
+from registry.type_aliases import Array
+from zoo.inference.inputs import open_input
+from zoo.inference.predict import find_tracks, make_predictor
+from zoo.rendering.canvas import Canvas, Drawing
+from zoo.rendering.clip_files import iter_same_size, open_clip
+from zoo.rendering.display_aspect import Image
+from zoo.results.fingerprint import take_fingerprint
+from zoo.results.tracks import Tracks
+
+POSE_SUFFIXES = (".npz", ".csv", ".json", ".h5", ".slp", ".nwb")
+NEEDED_JOINTS = ("left_shoulder", "right_shoulder", "left_elbow", "right_elbow")
+MIN_SEEN_SHARE = 0.2  # of the frames; a limb that is seen less often hardly follows the clip
+UNSEEN = (
+    "the clip hardly shows the {joints}, so that limb does not follow it. Correct the result of "
+    "`keypoint-zoo predict` with `annotate`, and give that in place of the clip."
+)
+
+
+@dataclass(frozen=True)
+class Dance:
+    """The joints that drive a picture, and the clip that they are of.
+
+    Attributes:
+        path: the clip or the stored result, for messages.
+        tracks: the people in it.
+        clip: None if only the joints are at hand.
+    """
+
+    path: Path
+    tracks: Tracks
+    clip: Recording | None
+
+    @classmethod
+    def open(
+        cls, model: Any, driving: Any, drawing: Drawing, box: Crop | None, **options: Any
+    ) -> Dance:
+        """Read stored poses, or predict those within a box as ``zoo.predict`` does with options."""
+        if not is_stored(driving):
+            clip = open_clip(driving, drawing.background, "driving")
+            fps = None if clip.is_from_video else clip.fps  # its images are consecutive
+            regions = box and _to_regions(box, clip.size_of(0))
+            predictor = make_predictor(model, None, fps=fps, regions=regions, **options)
+            tracks = find_tracks(predictor, open_input(predictor, clip)[0])
+            return cls(clip.path, tracks, open_clip(driving, drawing.background, "driving"))
+        if any(options.values()):
+            raise ValueError(
+                "stored poses need no --finder or --subject. Choose with --driving-box."
+            )
+        is_file = not isinstance(driving, Tracks)
+        path, tracks = (
+            (Path(driving), Tracks.load(driving)) if is_file else (Path("poses"), driving)
+        )
+        if lacking := [name for name in NEEDED_JOINTS if name not in tracks.names]:
+            raise ValueError(
+                f"'{path}' has no keypoint {lacking[0]}. Give a result of `keypoint-zoo predict` "
+                "with a model of people, or the clip itself."
+            )
+        source = tracks.source
+        is_at_hand = isinstance(source, str) and bool(source) and Path(source).is_file()
+        if is_at_hand and tracks.source_digest == take_fingerprint(source):
+            return cls(path, tracks, open_clip(source, drawing.background, "driving"))
+        return cls(path, tracks, None)
+
+    @property
+    def fps(self) -> float:
+        """The frames per second of the result."""
+        return self.clip.fps if self.clip else self.tracks.fps or DEFAULT_FPS
+
+    def iter_frames(self) -> Iterator[Image]:
+        """Yield the frames of the clip; raise ValueError if only its joints are at hand."""
+        if self.clip is None:
+            raise ValueError(
+                f"--side-by-side needs the clip of '{self.path}', which has moved or changed. Give "
+                "its NAME_tracks.npz, or leave that option out."
+            )
+        return iter_same_size(self.clip)
+
+    def find_joints(self, box: Crop | None) -> Array:
+        """Return the joints (T, 15, 2) of the main person, or of the one who is most in a box.
+
+        Raises:
+            ValueError: there is nobody.
+        """
+        tracks = self.tracks
+        is_unsure = tracks.confidence <= MIN_CONFIDENCE  # a point without a score counts
+        # Landmarks count from a picture's corner, and results from the middle of its first pixel.
+        xy = np.where(is_unsure[..., None], np.nan, tracks.xy + 0.5).astype(float)
+        xy = select_joints(xy.swapaxes(0, 1), tracks.names)  # (N, T, 15, 2)
+        xy[np.isnan(xy[:, :, [NECK, *SHOULDERS], 0]).sum(axis=2) > 1] = np.nan
+        counts = np.isfinite(xy[:, :, NECK, 0]).sum(axis=1)
+        if box is not None:
+            offsets = xy[:, :, NECK] - box[:2]
+            counts = ((offsets >= 0) & (offsets <= box[2:])).all(axis=-1).sum(axis=1)
+        if not counts.any():
+            where = f"--driving-box of '{self.path}'" if box else f"'{self.path}'"
+            raise ValueError(NOBODY.format(where=where))
+        return np.asarray(xy[counts.argmax() if box else (counts > 0).argmax()])
+
+
+def _to_regions(box: Crop, size: tuple[int, int]) -> Regions:
+    check_crop(box, size, "--driving-box")
+    left, top, width, height = box
+    rectangle = {"left": left, "top": top, "right": left + width, "bottom": top + height}
+    regions = [{"name": "person", "rectangle": rectangle}]
+    return parse_regions({"width": size[0], "height": size[1], "regions": regions})
+
+
+def is_stored(driving: Any) -> bool:
+    """Return whether poses are given in place of a clip."""
+    is_path = isinstance(driving, (str, Path))
+    return isinstance(driving, Tracks) or (
+        is_path and Path(driving).suffix.lower() in POSE_SUFFIXES
+    )
+
+
+def retarget_dance(
+    dance: Dance, canvas: Canvas, pose: Landmarks, box: Crop | None, absolute: bool
+) -> Landmarks:
+    """Return the poses that the person of a canvas takes; ``pose`` is their own."""
+    xy = dance.find_joints(box)
+    _warn_of_gaps(xy, own_xy := to_known_pixels(pose)[0])
+    camera, is_own_scene = None, False
+    if dance.clip is not None:
+        camera, is_own_scene = survey_scene(dance.iter_frames(), xy, canvas.region, own_xy)
+    sizes = dance.tracks.sizes
+    width, height = (np.nanmax(xy, axis=(0, 1)) if sizes is None else sizes[0]).tolist()
+    return retarget_clip(
+        pose, ClipJoints(xy, (width, height), dance.fps, camera, is_own_scene), absolute
+    )
+
+
+def iter_drawn(
+    model: Any, drawing: Drawing, canvas: Canvas, pose: Landmarks, poses: Landmarks, batch_size: int
+) -> Iterator[tuple[Outputs, int]]:
+    """Yield the outputs of each pose's batch, and its row in them."""
+    render = model.renderer(drawing.to_tensor([canvas.source]), source_pose=pose)
+    for start in range(0, len(poses.xy), batch_size):
+        outputs = render(batch := select_poses(poses, slice(start, start + batch_size)))
+        yield from zip(repeat(outputs), range(len(batch.xy)))
+        del outputs  # a large picture's must be gone before the next are drawn
+
+
+def _warn_of_gaps(xy: Array, own_xy: Array) -> None:
+    is_seen = np.isfinite(xy[..., 0])
+    if not is_seen[:, NECK].all():
+        warn(LOST, stacklevel=4)
+    shares = is_seen[is_seen[:, NECK]].mean(axis=0)
+    # A clip that lacks both joints of a pair is cut off there, as anybody can see.
+    ends: Sequence[int] = [part.end for part in LIMB_PARTS]
+    unseen = [
+        JOINTS[joint].replace("_", " ")
+        for index, joint in enumerate(ends)
+        if shares[joint] < MIN_SEEN_SHARE <= shares[ends[index ^ 1]] and own_xy[joint, 0] >= 0
+    ]
+    if unseen:
+        warn(Finding("unseen_joints", UNSEEN, joints=" and the ".join(unseen)), stacklevel=4)
