@@ -81,8 +81,8 @@ class Cutouts(WarpingDecoder):
             opaque = F.pad(F.pad(source, (0, 0, 0, 0, 0, 1), value=1.0), (0, 0, 0, 0, 0, 1))
             return source, [[Cutout(picture, whole)] for picture in opaque.split(1)]
         skirts = parts.skirts or [None] * len(source)
-        rows = zip(source, parts.shown, parts.shapes, parts.windows, skirts)
-        return source, [self._cut(picture[None], *own) for picture, *own in rows]
+        rows = zip(source.split(1), parts.shown, parts.shapes, parts.windows, skirts)
+        return source, [self._cut(*row) for row in rows]
 
     def decode(self, features: tuple[Tensor, list[Any]], motion: Motion) -> Tensor:
         """Return the moved parts (B, 4, H, W), given the result of `encode`."""

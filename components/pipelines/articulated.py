@@ -142,10 +142,10 @@ class Articulated(RenderingPipeline):
         pose = self.find_landmarks(need(batch, "driving"))
         if batch.source is None:
             return Outputs(landmarks=pose)
-        return self._draw_crops(batch.source, pose)
+        return self._draw_crops(batch.source, pose, is_own=batch.source is batch.driving)
 
-    def _draw_crops(self, source: Tensor, pose: Landmarks) -> Outputs:
-        own = self.find_landmarks(source)
+    def _draw_crops(self, source: Tensor, pose: Landmarks, is_own: bool = False) -> Outputs:
+        own = pose if is_own else self.find_landmarks(source)
         whole = windows.square(0, 0, 1, own.xy).expand(len(source), 2, 3)
         render = self._make_renderer(source, replace(own, extra={**own.extra, "window": whole}))
         return replace(render(pose), source_landmarks=own)
@@ -233,10 +233,11 @@ class Articulated(RenderingPipeline):
         """Return a function that draws whole pictures in poses, and warns once of each limit.
 
         ``source_pose`` is what `find_subject` has found in these pictures, at any size. A fourth
-        channel is the pictures' opacity, and the outputs then have its new state as ``extra.opacity``.
+        channel is the pictures' opacity, whose new state is the outputs' ``extra.opacity``.
 
         Shapes:
-            (B, 3 or 4, H, W) -> function of Landmarks of B poses, or of any number if B = 1, to Outputs
+            (B, 3 or 4, H, W) -> function from Landmarks of B poses, or any number if B = 1, to
+            Outputs
         """
         source_pose, told = source_pose or self._find_or_warn(source[:, :3]), set()
         render = self._make_renderer(source, source_pose)

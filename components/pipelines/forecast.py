@@ -190,7 +190,9 @@ class Forecast(RenderingMixin, BasePipeline):
             fields[STATE_MATRICES[kind][0]] = matrix
         return Landmarks(xy=xy, **fields)
 
-    def _iter_renders(self, frames: Tensor, states: Tensor, last: Tensor | None = None) -> Iterator[Outputs]:
+    def _iter_renders(
+        self, frames: Tensor, states: Tensor, last: Tensor | None = None
+    ) -> Iterator[Outputs]:
         """Yield the last of the frames (B, T, 3, H, W) in each of the states (B, steps, K, S).
 
         ``last`` is that frame, if it is at hand in another size.

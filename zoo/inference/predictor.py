@@ -281,6 +281,7 @@ class Predictor:
         sample: Callable[[int], list[Frame]] | None = None,
         plan: PrecisionPlan | None = None,
         follows: bool = False,
+        fps: float | None = None,
     ) -> Chain:
         """Return the stages that find the poses in frames.
 
@@ -294,6 +295,7 @@ class Predictor:
                 is measured. Without it, they are taken to be as large as in training.
             plan: the precisions of its networks. By default, they compute as the model does.
             follows: whether a student finds its subject, rather than take each image for a crop.
+            fps: of the frames. People's keyframes are no further apart in time than at 25.
         """
         if follows and is_student(self.model):
             whole, pose = WholeFrames(self.preprocess, 1), PoseEstimator(self.model)
@@ -331,6 +333,8 @@ class Predictor:
             num_samples = min(num_samples, math.ceil(num_frames / thresholds.zoom_frame_interval))
         zoom = choose_zoom(detection, pose, sample(num_samples) if sample else [], is_video)
         films_people = is_video and look_ahead and self.noun is not ANIMAL
+        if films_people and fps and self.flow_interval is None:
+            interval = min(interval, max(round(interval * fps / DEFAULT_FPS), 1))
         chain = Chain(detection, pose, zoom=zoom, flow_interval=interval, films_people=films_people)
         return with_shortcuts(chain, is_video and look_ahead)
 
@@ -477,8 +481,7 @@ class Predictor:
         sizes = (
             predicted_sizes(recording, length) if searches[0].chain.detection.is_top_down else None
         )
-        if (fps := self.fps or recording.stated_fps) and recording.part is not None:
-            fps /= recording.part.step
+        fps = self._find_fps(recording)
         columns, followed, switches = list[Array](), [], list[tuple[int, PossibleIdSwitch]]()
         for search in searches:
             estimates, chain = by_region.pop(0), search.chain  # an hour has hundreds of MB
@@ -501,7 +504,8 @@ class Predictor:
                 individuals = drop_intruders(
                     estimates, individuals, names, fps or DEFAULT_FPS, cuts
                 )
-            options = thresholds, chain.pairs, cuts, chain.flow_interval > 1
+            fused_fps = fps or DEFAULT_FPS if chain.flow_interval > 1 else None
+            options = thresholds, chain.pairs, cuts, fused_fps
             columns.append(decode(estimates, individuals, count, is_video, *options))
             if is_person:
                 mend_bones(columns[-1], names, fps or DEFAULT_FPS, cuts)
@@ -511,6 +515,11 @@ class Predictor:
         points = columns[0] if len(columns) == 1 else np.concatenate(columns, axis=1)
         ranked = [moment for _, moment in sorted(switches, key=lambda item: item[0])]
         return _Tracked(points, ranked, given, followed)
+
+    def _find_fps(self, recording: Recording) -> float | None:
+        """Return the predicted frames per second; None if the recording states no rate."""
+        fps = self.fps or recording.stated_fps
+        return fps / recording.part.step if fps and recording.part is not None else fps
 
     def _checks_skeleton(self, chain: Chain) -> bool:
         return bool(chain.pairs) and has_skeleton(self.model.keypoints["names"])
@@ -553,6 +562,7 @@ class Predictor:
             sample=sample,
             plan=plan,
             follows=True,
+            fps=self._find_fps(recording),
         )
         if (zoom := whole.zoom) != 1 and not (self.top_down and self.top_down.detector.any_size):
             write_line(

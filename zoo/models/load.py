@@ -169,7 +169,8 @@ def load_package(
         model, referenced | read_tensors(package.weights), package.config["name"], overrides
     )
     model.ood_detector = load_ood_detector(package.config.get("usual"))
-    if not overrides:  # otherwise it is the caller's model, not the package's
+    # With overrides it is the caller's model, and the tests run those that ship with the code.
+    if not overrides and entry.weights != "bundled":
         _check_inference(model, package, num_elements)
     return model
 

@@ -10,33 +10,25 @@ from typing import Any, cast
 
 import cv2
 import numpy as np
-import torch
-from torch import Tensor
 
 from components.data.media.image_stack import is_path
 from components.data.media.recording import Recording
 from components.data.media.resize import Crop, fit_image
 from components.data.media.transparency import Colour, put_on_white
-from components.ops.confidence import MIN_SCORE
 from components.pipelines.articulated import Articulated
 from components.pipelines.heads import Heads
 from components.pipelines.portrait import Portrait
 from components.rendering.animation import as_renders, start_animation
-from components.rendering.heads import crops
-from components.rendering.heads.following import HeadFollower
 from components.rendering.methods import finds_subject
 from components.rendering.portrait.poses import LIMITED, LOST
-from components.rendering.relative_motion import pose_distance
 from registry.advice import public_function
-from registry.contract import Landmarks, Outputs
+from registry.contract import Outputs
 from registry.errors import ConfigError
-from registry.findings import Finding
 from registry.limits import MAX_BATCH_SIZE, refuse_above
 from registry.protocols import Renders
 from registry.runtime.precision import EXACT, choose_precision
-from registry.runtime.progress import track_progress, write_line
+from registry.runtime.progress import track_progress
 from registry.type_aliases import PathLike
-from registry.wording import format_count
 from zoo.catalog.abilities import advise_models
 from zoo.inference.crops.cropping import Cropping
 from zoo.inference.inputs import Source
@@ -57,6 +49,7 @@ from zoo.rendering.clip_files import (
 from zoo.rendering.display_aspect import Image, resize, scale_to_height
 from zoo.rendering.faces import DEFAULT_FACE_MODEL, FacePair, expects_face_crops
 from zoo.rendering.people import Dance, is_stored, iter_drawn, retarget_dance
+from zoo.rendering.reference_frames import check_length, find_reference_head, nearest_frame
 from zoo.rendering.render import Render
 from zoo.rendering.subject_windows import SubjectWindows
 from zoo.results.tracks import Tracks
@@ -143,7 +136,8 @@ def animate(
         layer: ``render``, or the ``mask``, ``foreground`` or ``background`` of a model with layers.
             Its ``subject`` is transparent outside the mask.
         reference_frame: the index of the driving frame that has the source's pose. By default it is
-            0, but a portrait takes another if that is clearly more like it.
+            0, but a portrait takes another if that is clearly more like it. A person needs none:
+            it only says when they stand in their own place.
         driving_box: like ``box``, it chooses the face or the person of the driving video.
         face_model: a portrait model, with whose face finder both inputs are cropped as in VoxCeleb.
             It implies ``crop``, which by itself uses ``flow-portraits``.
@@ -180,33 +174,26 @@ def animate(
         raise ValueError("--finder and --subject choose what to crop. Leave out --no-crop.")
     whole = Drawing(model, ref)
     still = _open_picture(source, whole.background)
+    if finds_subject(model) and not is_heads and best_frame:
+        raise ConfigError(f"{ref} copies each pose, and needs no --best-frame. Leave it out.")
     if isinstance(model, Articulated):
-        if best_frame or reference_frame is not None or face_model is not None:
-            flag = (
-                "--best-frame"
-                if best_frame
-                else "--face-model"
-                if face_model
-                else "--reference-frame"
-            )
-            raise ConfigError(
-                f"{ref} follows the whole clip's body, and needs no {flag}. Leave it out."
-            )
+        if face_model is not None:
+            raise ConfigError(f"{ref} draws bodies, and needs no --face-model. Leave it out.")
         check_layer(layer, renders.layer_names)
         drawing = Drawing(model, ref, box)
         canvas = drawing.keep_transparent(drawing.canvas(still.read(0)), source)
         pose = drawing.find_subject(canvas.region, f"'{still.path}'")
         chosen = None if driving_box is None else to_crop(driving_box, "--driving-box")
         dance = Dance.open(model, driving, whole, chosen, finder=finder, subject=subject)
-        poses = retarget_dance(dance, canvas, pose, chosen, absolute)
-        drawn = iter_drawn(
-            model, drawing, canvas, pose, poses, _limit_batch(batch_size, canvas.region)
-        )
+        poses = retarget_dance(dance, canvas, pose, chosen, absolute, reference_frame)
+        count = _limit_batch(batch_size, canvas.region)
+        drawn = iter_drawn(model, drawing, canvas, pose, poses, count)
         shown = dance.iter_frames() if side_by_side else itertools.repeat(canvas.picture)
-        rows = ((frame, *each) for frame, each in zip(shown, drawn))
-        rows = track_progress(rows, len(poses.xy), str(out or "drawing"))
+        triples = ((frame, *each) for frame, each in zip(shown, drawn))
+        rows = track_progress(triples, len(poses.xy), str(out or "drawing"))
         images = _iter_frames(canvas, None, rows, layer, None, whole if side_by_side else None)
-        return _deliver(images, dance.clip, dance.fps, out, paths, precision=precision)
+        timing = dance.clip, dance.fps
+        return _deliver(images, *timing, out, paths, precision, reference_frame)
     if is_stored(driving):
         raise ConfigError(f"stored poses drive only a model of people, and {ref} needs the clip.")
     picture, video = still.read(0), open_clip(driving, whole.background, "driving")
@@ -218,8 +205,6 @@ def animate(
         crops_picture &= whole.needs_crops(Recording.of_images([picture]))
         crops_only_picture = crops_picture and not crop
     if finds_subject(model):
-        if best_frame and not is_heads:
-            raise ConfigError(f"{ref} copies each pose, and needs no --best-frame. Leave it out.")
         crop = False  # unless a finder is asked for, it follows the subject itself
     if finder is not None or subject is not None:
         if is_portrait or is_heads or is_face_model or face_model is not None:
@@ -244,7 +229,7 @@ def animate(
         driving_box = driving_box and to_crop(driving_box, "--driving-box")
         whole = Drawing(model, ref, driving_box)
     if is_relative:
-        _check_length(video, reference_frame or 0, is_portrait)
+        check_length(video, reference_frame or 0, is_portrait)
 
     if crops_faces:
         face_finder, *_ = _load_fast(face_model or DEFAULT_FACE_MODEL, device)
@@ -294,7 +279,7 @@ def animate(
         compared = track_progress(seen, video.expected_length, "comparing poses")
         if is_heads:  # it is followed from the start, since people may change places
             follow, number = model.follower(driving_box), None if best_frame else start
-            start, anchor = _find_reference_head(whole, follow, compared, pose, number)
+            start, anchor = find_reference_head(whole, follow, compared, pose, number)
             renders.driver = partial(
                 model.driver, source_pose=pose, box=driving_box, initial_pose=anchor
             )
@@ -312,8 +297,8 @@ def animate(
     beside = whole if side_by_side else None
     outputs = track_progress(outputs, video.expected_length, str(out or "drawing"))
     frames = _iter_frames(inputs.canvas, inputs.windows, outputs, layer, start, beside)
-    about = {"reference_frame": start, "best_frame": start if best_frame else None}
-    result = _deliver(frames, video, video.fps, out, paths, precision=precision, **about)
+    best = start if best_frame else None
+    result = _deliver(frames, video, video.fps, out, paths, precision, start, best)
     if isinstance(result, AnimationResult):  # the problems are counted while it is drawn
         return replace(result, lost_frames=problems.get(LOST), limited_frames=problems.get(LIMITED))
     return result
@@ -325,18 +310,17 @@ def _deliver(
     fps: float,
     out: PathLike | None,
     inputs: Sequence[Path],
-    *,
     precision: str,
-    reference_frame: int | None = None,
+    reference_frame: int | None,
     best_frame: int | None = None,
 ) -> Render | AnimationResult:
     """Return the frames of a result, or write them, with the timing of the driving video."""
     times = find_uneven_times(video) if video else None
     if out is None:
         return Render.of_frames(frames, fps, times, reference_frame=reference_frame)
-    counter = itertools.count()
+    counter, sound = itertools.count(), find_sound(video) if video else None
     counted = (frame for frame, _ in zip(frames, counter))
-    write_clip(Path(out), counted, fps, video and find_sound(video), times, inputs=inputs)
+    write_clip(Path(out), counted, fps, sound, times, inputs=inputs)
     count = next(counter)
     stated = count + (video.num_unreadable if video else 0)
     return AnimationResult(
@@ -378,25 +362,6 @@ def _check_has_subject(drawing: Drawing, inputs: _Inputs, path: Path) -> None:
         else:
             return
     raise errors[0]
-
-
-def _check_length(video: Recording, reference_frame: int, is_portrait: bool) -> None:
-    """Refuse a reference frame that a video lacks, and warn if it has no other."""
-    if reference_frame < 0:
-        raise ValueError(f"--reference-frame counts from 0, so it cannot be {reference_frame}.")
-    count = sum(1 for _ in islice(video.iter_readable(), reference_frame + 2))
-    if count <= reference_frame:
-        raise ValueError(
-            f"'{video.path}' has {format_count(count, 'frame')}, so --reference-frame must be "
-            f"below that, not {reference_frame}."
-        )
-    if count == 1:
-        way = "`keypoint-zoo swap`" if is_portrait else "--absolute"
-        message = (
-            "'{path}' is a single picture, which holds no motion, so nothing will move. Give a "
-            "video, or copy its pose with {way}."
-        )
-        write_line(Finding("single_picture", message, path=video.path, way=way))
 
 
 def _iter_frames(
@@ -448,60 +413,6 @@ def _side_by_side(source: Canvas, first: Canvas, driving: Image, render: Image) 
     )
     panels = (source.picture, size), (driving, driving_size), (render, size)
     return np.hstack([resize(*panel) for panel in panels])
-
-
-def iter_batches(
-    frames: Iterable[Image], size: int, device: torch.device
-) -> Iterator[tuple[Sequence[Image], Tensor]]:
-    """Yield the frames of each batch, and the batch (T, 3, H, W) in [0, 1]."""
-    for batch in batched(frames, size, strict=False):
-        images = torch.from_numpy(np.stack(batch)).to(device)
-        yield batch, images.permute(0, 3, 1, 2).float() / 255
-
-
-def nearest_frame(
-    model: Any, source: Image, frames: Iterable[Image], batch_size: int
-) -> tuple[int, Image]:
-    """Return the index and the pixels of the frame whose landmarks are closest to the source's."""
-    device = next(model.parameters()).device
-    ((_, image),) = iter_batches([source], 1, device)
-    source_landmarks = model.predict(image).landmarks
-    best: tuple[float, int, Image] | None = None  # distance, index, frame
-    offset = 0
-    for batch, images in iter_batches(frames, batch_size, device):
-        landmarks = model.predict(images).landmarks
-        distances = pose_distance(landmarks, source_landmarks)
-        if landmarks.score is not None:  # a frame in which nothing was found has no pose
-            distances[(landmarks.score <= MIN_SCORE).all(dim=1)] = torch.inf
-        row = int(distances.argmin())
-        distance = float(distances[row])
-        if best is None or distance < best[0]:
-            best = distance, offset + row, batch[row]
-        offset += len(batch)
-    if best is None:
-        raise ValueError("the driving video has no frames. Give another one.")
-    return best[1:]
-
-
-def _find_reference_head(
-    drawing: Drawing,
-    follow: HeadFollower,
-    frames: Iterable[Image],
-    pose: Landmarks,
-    number: int | None,
-) -> tuple[int, Landmarks]:
-    """Return a frame's number, and its pose of the followed head; by default, the nearest one.
-
-    Raises:
-        ValueError: that frame does not show the head.
-    """
-    poses = enumerate(follow(drawing.to_tensor([frame]))[0] for frame in frames)
-    candidates = poses if number is None else islice(poses, number, number + 1)
-    shown = [(index, found) for index, found in candidates if found is not None]
-    if not shown:
-        raise ValueError(f"the head is not found in frame {number}. Give another reference frame.")
-    own = crops.to_crop(pose)
-    return min(shown, key=lambda pair: float(pose_distance(crops.to_crop(pair[1]), own)))
 
 
 def iter_outputs(

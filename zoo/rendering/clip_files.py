@@ -96,7 +96,7 @@ def write_clip(
         first = list(islice(frames, 1))
         frames = chain(first, frames)
         if keeps_transparency(out):
-            frames = (f if f.shape[2] == 4 else cv2.cvtColor(f, cv2.COLOR_RGB2RGBA) for f in frames)
+            frames = map(_with_opacity, frames)
             write_video(out, frames, fps, sound, times=times, synthetic=True, transparent=True)
             return
         if first and first[0].shape[2] == 4:
@@ -108,3 +108,7 @@ def write_clip(
             is_small = bool(first) and first[0][..., 0].size <= SMALL_PIXELS
             quantizer = SMALL_QUANTIZER if is_small else QUANTIZER
             write_video(out, frames, fps, sound, times=times, quantizer=quantizer, synthetic=True)
+
+
+def _with_opacity(frame: Image) -> Image:
+    return frame if frame.shape[2] == 4 else np.asarray(cv2.cvtColor(frame, cv2.COLOR_RGB2RGBA))

@@ -163,7 +163,7 @@ def forecast(
 
 
 def _read_context(video: Recording, drawing: Drawing, most: int) -> tuple[list[Image], Image, int]:
-    """Return small copies of the last frames of a clip, the very last one, and the clip's length."""
+    """Return small copies of a clip's last frames, the very last one, and the clip's length."""
     context, last, length = deque[Image](maxlen=most), np.empty((0, 0, 3), np.uint8), 0
     # A long clip is not reduced frame by frame, unless its header has overstated its length.
     for start in dict.fromkeys((max(video.expected_length - 2 * most, 0), 0)):

@@ -142,19 +142,32 @@ def is_stored(driving: Any) -> bool:
 
 
 def retarget_dance(
-    dance: Dance, canvas: Canvas, pose: Landmarks, box: Crop | None, absolute: bool
+    dance: Dance,
+    canvas: Canvas,
+    pose: Landmarks,
+    box: Crop | None,
+    absolute: bool,
+    reference_frame: int | None,
 ) -> Landmarks:
-    """Return the poses that the person of a canvas takes; ``pose`` is their own."""
+    """Return the poses that the person of a canvas takes; ``pose`` is their own.
+
+    Raises:
+        ValueError: the clip shows nobody, or lacks the reference frame.
+    """
     xy = dance.find_joints(box)
+    if reference_frame is not None and reference_frame not in range(len(xy)):
+        raise ValueError(
+            f"--reference-frame must be from 0 to {len(xy) - 1} for '{dance.path}', and not "
+            f"{reference_frame}."
+        )
     _warn_of_gaps(xy, own_xy := to_known_pixels(pose)[0])
     camera, is_own_scene = None, False
     if dance.clip is not None:
-        camera, is_own_scene = survey_scene(dance.iter_frames(), xy, canvas.region, own_xy)
+        camera, is_own_scene, xy = survey_scene(dance.iter_frames(), xy, canvas.region, own_xy)
     sizes = dance.tracks.sizes
     width, height = (np.nanmax(xy, axis=(0, 1)) if sizes is None else sizes[0]).tolist()
-    return retarget_clip(
-        pose, ClipJoints(xy, (width, height), dance.fps, camera, is_own_scene), absolute
-    )
+    clip = ClipJoints(xy, (width, height), dance.fps, camera, is_own_scene, reference_frame)
+    return retarget_clip(pose, clip, absolute)
 
 
 def iter_drawn(

@@ -36,6 +36,7 @@ SKIRT_ROWS = np.linspace(0.15, 1.8, 34)  # 0 at the hips, 1 at the knees, and 2 
 MIN_SKIRT_LENGTH = 0.35
 MAX_SEAM = 0.12  # between colours
 MIN_HEM_CONTRAST = 0.15
+MIN_HIP_WIDTH = 0.1  # metres
 MIN_LEG_GAP = 0.15  # metres between the knees, from which on trousers would part
 NUM_SAMPLES = 9
 
@@ -72,7 +73,11 @@ def find_belongings(shown: Array, image: Array, xy: Array, metre: float, is_insi
         thing |= binary_fill_holes(binary_closing(thing, np.ones((3, 3))))
         # Before a crowd, a thing cannot be told from whatever lies behind the hand.
         is_alone = part in SHINS or (is_odd & is_clear & ~thing).sum() <= MAX_CLUTTER * thing.sum()
-        if is_alone and thing.sum() <= most * metre**2 and not (_widen(thing, 1) & is_ring & ~is_edge).any():
+        if (
+            is_alone
+            and thing.sum() <= most * metre**2
+            and not (_widen(thing, 1) & is_ring & ~is_edge).any()
+        ):
             found[part] = thing
     return found
 
@@ -96,7 +101,9 @@ def find_skirt(shown: Array, image: Array, xy: Array, metre: float) -> Array | N
     above legs of another colour, or span legs that are apart.
     """
     hips, knees, ankles = xy[HIPS], xy[KNEES], xy[ANKLES]
-    if np.isnan([hips, knees, ankles]).any():
+    # From the side, one thigh hides the other, and any jacket would seem to join them.
+    is_side_view = np.linalg.norm(hips[0] - hips[1]) < MIN_HIP_WIDTH * metre
+    if is_side_view or np.isnan([hips, knees, ankles]).any():
         return None
     rows = SKIRT_ROWS[:, None, None]
     ends = hips + rows.clip(max=1) * (knees - hips) + (rows - 1).clip(0) * (ankles - knees)
@@ -117,7 +124,9 @@ def find_skirt(shown: Array, image: Array, xy: Array, metre: float) -> Array | N
     else:
         is_skirt = np.linalg.norm(knees[0] - knees[1]) > MIN_LEG_GAP * metre
     top, axis = hips.mean(axis=0), (ends[count - 1] - hips).mean(axis=0)
-    along = (np.dstack(np.indices(clothes.shape)[::-1]) - top) @ axis / (axis @ axis).clip(1)
+    along = (
+        (np.moveaxis(np.indices(clothes.shape)[::-1], 0, -1) - top) @ axis / (axis @ axis).clip(1)
+    )
     return np.asarray(clothes * ((along > 0) & (along < 1))) if is_skirt else None
 
 

@@ -32,6 +32,7 @@ from registry.type_aliases import Array
 
 USUAL_FPS = 25.0
 MAX_BUILD_RATIO = 1.25  # between two measures of one person's legs, relative to the trunk
+SIZE_TOLERANCE = 0.08  # a smaller change of size is an error of measurement
 MIN_FRONTAL_FACING = 0.3
 MAX_REMEMBERED_FRAMES = 250
 LOST = Finding(
@@ -51,6 +52,7 @@ class ClipJoints:
         fps: their number per second.
         camera: (T - 1, 2, 3), where the background of each frame lies in the next; None if still.
         is_own_scene: the picture that it drives shows the same place, and a person of that look.
+        home_frame: in which that picture's person stands in their own place; None for any.
     """
 
     xy: Array
@@ -58,6 +60,7 @@ class ClipJoints:
     fps: float = USUAL_FPS
     camera: Array | None = None
     is_own_scene: bool = False
+    home_frame: int | None = None
 
     @classmethod
     def of_poses(cls, poses: Landmarks) -> ClipJoints:
@@ -96,10 +99,12 @@ def retarget_clip(source: Landmarks, clip: ClipJoints, absolute: bool = False) -
         # Its joints already have the picture's proportions, and say more than their bones do.
         xy, is_mirrored = complete_joints(fitted), False
         scales = posed.driver.sizes / posed.own.sizes[0]
+        scales = 1 + (scales - 1) * (np.abs(scales - 1) / SIZE_TOLERANCE - 1).clip(0, 1)
     elif absolute:
         xy, scales = place_as_driver(posed, fitted)
     else:
-        xy = place_on_own_ground(posed, own_xy, clip.xy, clip.fps, clip.camera, size[0])
+        timing = clip.fps, clip.camera, clip.home_frame
+        xy = place_on_own_ground(posed, own_xy, clip.xy, *timing, size[0])
 
     like = source.xy
     is_known = like.new_tensor(np.isfinite(xy[..., 0])) > 0

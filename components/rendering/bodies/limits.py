@@ -55,8 +55,8 @@ HEADLESS = Finding(
 )
 LEAVES = Finding(
     "leaves_picture",
-    "the pose takes the person, or a limb, out of the picture. Give a picture with more room around "
-    "them.",
+    "the pose takes the person, or a limb, out of the picture. Give a picture with more room "
+    "around them.",
 )
 
 

@@ -76,7 +76,7 @@ def to_picture(maps: Tensor, crops: Tensor, pictures: Tensor) -> Tensor:
 
 def _remove_person(compositor: Any, source: Tensor, hole: Tensor, has_pattern: bool) -> Tensor:
     """Return the background (B, 3, H, W): the compositor's small one, in the picture's pattern."""
-    small = F.adaptive_avg_pool2d(source, hole.shape[-2:])
+    small = F.adaptive_avg_pool2d(source, (hole.shape[-2], hole.shape[-1]))
     nobody = small.new_zeros(len(small), 4, *small.shape[-2:])
     with torch.autocast(source.device.type, enabled=False):
         smooth = compositor(nobody, nobody[:, 3:], small, hole)[1].background

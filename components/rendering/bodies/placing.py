@@ -26,7 +26,13 @@ TRAVEL_SHARES = np.linspace(1, 0, 21)
 
 
 def place_on_own_ground(
-    posed: Posed, own_xy: Array, xy: Array, fps: float, camera: Array | None, width: float
+    posed: Posed,
+    own_xy: Array,
+    xy: Array,
+    fps: float,
+    camera: Array | None,
+    home_frame: int | None,
+    width: float,
 ) -> Array:
     """Return the joints (T, 15, 2) around the person's own place.
 
@@ -36,6 +42,7 @@ def place_on_own_ground(
         posed: from ``turn_bones``.
         own_xy, xy, fps: as for ``turn_bones``.
         camera: (T - 1, 2, 3), where the background of each frame lies in the next; None if still.
+        home_frame: in which they stand in their own place; None for whichever leaves most room.
         width: of the picture, in pixels.
     """
     feet = posed.xy[:, ANKLES]
@@ -49,7 +56,7 @@ def place_on_own_ground(
     shifts[:, 1] -= pixels * lift
     standing = posed.xy + _steady(shifts, fps)[:, None]
     margin = BODY_MARGIN * posed.own.sizes[0]
-    path = _fit_into_room(pixels * _steady(travel, fps), standing, margin, width)
+    path = _fit_into_room(pixels * _steady(travel, fps), standing, margin, width, home_frame)
     return np.asarray(standing + np.outer(path, (1, 0))[:, None])
 
 
@@ -91,7 +98,9 @@ def _measure_path(
     steps = np.vstack(((0, 0), (support[1:] - before) / sizes[1:, None]))
 
     depths = steps[:, 1].cumsum()
-    ground = grey_closing(depths, round(JUMP_SECONDS * fps) | 1, mode="nearest")
+    span = round(JUMP_SECONDS * fps) | 1
+    # Without a margin, a clip in which somebody comes nearer would begin in mid-air.
+    ground = grey_closing(np.pad(depths, span, "edge"), span)[span:-span]
     lift = (ground - depths) * ((ground - depths) / MIN_JUMP - 1).clip(0, 1)
 
     # Nobody travels without a step or a jump, so any other motion is the camera's.
@@ -103,15 +112,18 @@ def _measure_path(
     return travel - np.median(travel), lift
 
 
-def _fit_into_room(path: Array, joints: Array, margin: float, width: float) -> Array:
+def _fit_into_room(
+    path: Array, joints: Array, margin: float, width: float, home_frame: int | None
+) -> Array:
     """Return as much of a path (T,) as keeps the trunk and the legs within the picture."""
     x = joints[:, BODY_JOINTS, 0]
     lefts, rights = np.nanmin(x, axis=1) - margin, np.nanmax(x, axis=1) + margin
     for share in TRAVEL_SHARES:
         shorter = share * path
         # The whole path may shift, as long as it still passes the person's own place.
-        least = max(-(lefts + shorter).min(), -shorter.max())
-        most = min(width - (rights + shorter).max(), -shorter.min())
+        homes = shorter if home_frame is None else shorter[[home_frame]]
+        least = max(-(lefts + shorter).min(), -homes.max())
+        most = min(width - (rights + shorter).max(), -homes.min())
         if least <= most:
             return np.asarray(shorter + np.clip(0, least, most))
     return np.zeros_like(path)

@@ -1,12 +1,14 @@
 """What the frames of a clip say beside its joints: how the camera moves, and where it stands."""
 
 from collections.abc import Iterable
+from typing import NamedTuple
 
 import cv2
 import numpy as np
 
 from components.data.tracking.motion.camera import estimate_homography
 from components.rendering.bodies.anatomy import ELBOWS, HEAD_CENTER, HIPS, KNEES, SHOULDERS
+from components.rendering.bodies.skeleton import fill_gaps, measure_sizes
 from registry.type_aliases import Array
 
 VIEW_SIDE = 160  # pixels along the longer side of the copies that are compared
@@ -16,42 +18,82 @@ MAX_ASPECT_RATIO = 1.02
 MAX_SCENE_DIFFERENCE = 8.0  # grey levels, on average; another frame's noise and light are less
 MAX_LOOK_DIFFERENCE = 25.0
 LOOK_JOINTS = (SHOULDERS, HIPS, KNEES, ELBOWS, [HEAD_CENTER], [*SHOULDERS, *HIPS])
+PATCH_SIDE = 15  # pixels around a joint, by which it is found again
+MAX_PATCH_DIFFERENCE = 8.0
+MAX_JOINT_ERROR = 0.06  # metres
 
 
-def survey_scene(
-    frames: Iterable[Array], xy: Array, picture: Array, own_xy: Array
-) -> tuple[Array, bool]:
+class Survey(NamedTuple):
+    """What a clip's frames show.
+
+    Attributes:
+        camera: (T - 1, 2, 3), the affine map of the background from each frame to the next.
+        is_own_scene: whether the picture shows the clip's own place and person.
+        xy: (T, 15, 2), the clip's joints. In its own scene, they are the picture's wherever these
+            are found again, since a network's two errors would move a person who keeps still.
+    """
+
+    camera: Array
+    is_own_scene: bool
+    xy: Array
+
+
+def survey_scene(frames: Iterable[Array], xy: Array, picture: Array, own_xy: Array) -> Survey:
     """Return the camera's motion, and whether a picture shows the clip's own place and person.
 
     Args:
         frames: (H, W, 3) uint8 RGB, of one size. Only small copies of two are kept at a time.
         xy: (T, 15, 2), the person's joints in their pixels; NaN where they are unknown.
         picture, own_xy: the picture, and the joints (15, 2) in its pixels.
-
-    Returns:
-        Affine maps (T - 1, 2, 3) of the background from each frame to the next; and that verdict.
     """
     own, own_factor = _shrink(picture)
     own_box, own_look = _draw_box(own, own_xy * own_factor), _describe(own, own_xy * own_factor)
     steps, last, is_own_scene = [], None, False
-    for frame, joints in zip(frames, xy):
+    errors = np.full_like(xy, np.nan)
+    for frame, joints, error in zip(frames, xy, errors):
         view, factor = _shrink(frame)
         box = _draw_box(view, joints * factor)
         if last is not None:
             steps.append(_follow_background(*last, view, factor))
         last = view, box
         shapes = np.divide(view.shape[:2], own.shape[:2])
-        if not is_own_scene and shapes.max() / shapes.min() <= MAX_ASPECT_RATIO:
+        if shapes.max() / shapes.min() > MAX_ASPECT_RATIO:
+            continue
+        fitted = cv2.resize(view, own.shape[1::-1])
+        error[:] = _measure_errors(own, own_xy * own_factor, fitted, joints * factor) / factor
+        if not is_own_scene:
             is_free = ~(own_box | (cv2.resize(box.astype(np.uint8), own.shape[1::-1]) > 0))
-            difference = cv2.absdiff(cv2.resize(view, own.shape[1::-1]), own)[is_free]
+            is_free |= is_free.mean() < MIN_BACKGROUND_SHARE  # then the person is the scene
+            difference = cv2.absdiff(fitted, own)[is_free]
             looks = np.abs(_describe(view, joints * factor) - own_look).mean(axis=1)
             is_own_scene = bool(
-                is_free.mean() > MIN_BACKGROUND_SHARE
-                and difference.mean() < MAX_SCENE_DIFFERENCE
+                difference.mean() < MAX_SCENE_DIFFERENCE
                 and np.isfinite(looks).any()
                 and np.nanmedian(looks) < MAX_LOOK_DIFFERENCE
             )
-    return np.reshape(steps, (-1, 2, 3)), is_own_scene
+    if is_own_scene:
+        xy = xy - np.nan_to_num(fill_gaps(errors))
+    return Survey(np.reshape(steps, (-1, 2, 3)), is_own_scene, xy)
+
+
+def _measure_errors(own: Array, own_xy: Array, view: Array, xy: Array) -> Array:
+    """Return how far joints (15, 2) lie from what the picture has at its own; NaN if unknown."""
+    errors, limit = np.full_like(xy, np.nan), MAX_JOINT_ERROR * measure_sizes(own_xy[None])[0]
+    rows = np.flatnonzero(np.isfinite(own_xy + xy).all(axis=1))
+    if len(rows):
+        # On plain cloth the search stays where it begins, so a joint's old place is tried first.
+        starts = np.tile(own_xy[rows], (2, 1)).astype(np.float32) - 0.5
+        guesses = np.vstack((own_xy[rows], xy[rows])).astype(np.float32) - 0.5
+        flags = cv2.OPTFLOW_USE_INITIAL_FLOW
+        found, is_found, differences = cv2.calcOpticalFlowPyrLK(
+            own, view, starts, guesses, winSize=(PATCH_SIDE,) * 2, maxLevel=0, flags=flags
+        )
+        offsets = np.tile(xy[rows], (2, 1)) - 0.5 - found
+        is_good = (is_found[:, 0] > 0) & (differences[:, 0] < MAX_PATCH_DIFFERENCE)
+        offsets[~(is_good & (np.linalg.norm(offsets, axis=1) < limit))] = np.nan
+        first, second = np.split(offsets, 2)
+        errors[rows] = np.where(np.isnan(first), second, first)
+    return errors
 
 
 def _shrink(image: Array) -> tuple[Array, float]:
@@ -73,7 +115,7 @@ def _draw_box(view: Array, xy: Array) -> Array:
 
 
 def _describe(view: Array, xy: Array) -> Array:
-    """Return the colours (N, 3) in the middle of some groups of joints; NaN where one is unknown."""
+    """Return the colours (N, 3) in the middle of some groups of joints; NaN if one is unknown."""
     points = np.array([xy[group].mean(axis=0) for group in LOOK_JOINTS])
     x, y = np.nan_to_num(points).clip(0, np.subtract(view.shape[1::-1], 1)).astype(int).T
     return np.where(np.isfinite(points[:, :1]), cv2.blur(view, (3, 3))[y, x], np.nan)
@@ -85,6 +127,6 @@ def _follow_background(before: Array, box: Array, view: Array, factor: float) ->
     if homography is None or not box.any():
         return np.eye(2, 3)
     left, top, width, height = cv2.boundingRect(box.astype(np.uint8))
-    corners = np.array([(0, 0), (width, 0), (0, height)], np.float32) + (left, top)
+    corners = np.array([(left, top), (left + width, top), (left, top + height)], np.float32)
     moved = cv2.perspectiveTransform(corners[None], homography)[0]
-    return np.asarray(cv2.getAffineTransform(*(np.float32(x / factor) for x in (corners, moved))))
+    return np.asarray(cv2.getAffineTransform(corners / factor, moved / factor))

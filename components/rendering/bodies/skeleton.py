@@ -59,7 +59,7 @@ class Skeleton(NamedTuple):
 
 
 def select_joints(xy: Array, names: Sequence[str]) -> Array:
-    """Return the joints (..., 15, 2) among any keypoints (..., K, 2) of a person, by their names."""
+    """Return the joints (..., 15, 2) among a person's keypoints (..., K, 2), by their names."""
     joints = np.full((*xy.shape[:-2], len(JOINTS), 2), np.nan)
     for joint, name in enumerate(JOINTS):
         if name in names:
@@ -98,7 +98,7 @@ def fit_skeleton(xy: Array, fps: float) -> Skeleton:
 
 
 def fill_gaps(values: Array) -> Array:
-    """Return values (T, ...) with their NaN interpolated over time; NaN if a series has no other."""
+    """Return values (T, ...) with their NaN interpolated over time; a series of NaN stays."""
     times, series = np.arange(len(values)), values.reshape(len(values), -1).T.copy()
     for each in series:
         if (is_known := np.isfinite(each)).any():

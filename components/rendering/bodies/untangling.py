@@ -48,7 +48,7 @@ def raise_head(xy: Tensor, prob: Tensor, score: Tensor) -> Tensor:
     """Return joints (B, 14, 2) whose head lies beyond the neck, if the trunk is sure."""
     joints, cells = list(xy.unbind(dim=1)), plane(prob.shape[2], prob.shape[3], like=prob)
     neck = joints[NECK]
-    upwards = to_unit(sum(joints[j] for j in SHOULDERS) - sum(joints[j] for j in HIPS))
+    upwards = to_unit((xy[:, SHOULDERS] - xy[:, HIPS]).sum(dim=1))
     cosines = (to_unit(cells - neck[:, None, None]) * upwards[:, None, None]).sum(dim=-1)
     top, mass = _find_mode(prob[:, HEAD_TOP] * (cosines > -MIN_HEAD_COSINE))
     is_folded = (to_unit(joints[HEAD_TOP] - neck) * upwards).sum(dim=-1) < MIN_HEAD_COSINE

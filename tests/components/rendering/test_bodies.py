@@ -19,7 +19,7 @@ from components.ops.confidence import MIN_SCORE
 from components.ops.image import windows
 from components.rendering.bodies import anatomy
 from components.rendering.bodies.colours import refine_by_colour
-from components.rendering.bodies.geometry import place_pose, trust_moved
+from components.rendering.bodies.geometry import trust_moved
 from components.rendering.bodies.limits import find_limits
 from components.rendering.bodies.part_maps import Parts
 from registry.contract import Batch, Landmarks, Outputs
@@ -108,21 +108,6 @@ def test_an_unsure_joint_counts_once_it_is_dragged():
     assert trust_moved(other, found) is other
 
 
-def test_a_body_keeps_its_build_in_the_pose_of_a_broad_person_in_a_wide_picture():
-    other = STANDING * torch.tensor([1.5, 1.0])
-    other[11] = other[10] + torch.tensor([0, -0.25])  # a raised forearm
-    driving = make_pose(0.5 * other * torch.tensor([0.5, 1.0]) + 0.3, (400.0, 200.0))
-    pose = place_pose(driving, make_pose(STANDING), driving)
-    torch.testing.assert_close(pose.xy[0], other, atol=1e-4, rtol=0)
-
-    motion = BodyParts()(PICTURE, pose, make_pose(STANDING))
-    trunk_and_head = motion.extra["affines"][0, :2]
-    torch.testing.assert_close(trunk_and_head, torch.eye(2, 3).expand(2, 2, 3), atol=1e-3, rtol=0)
-    upper_arm = anatomy.UPPER_ARMS[1]
-    assert (move(STANDING[9], motion, upper_arm) - STANDING[9]).norm() < 0.01  # it stays attached
-    assert move(STANDING[11], motion, anatomy.FOREARMS[1])[1] < -0.4
-
-
 def test_a_hidden_arm_is_the_mirror_image_of_the_other():
     areas = torch.ones(1, len(anatomy.PARTS))
     areas[0, anatomy.FOREARMS[1]] = 0.1
@@ -150,10 +135,15 @@ def test_what_a_picture_cannot_give_is_named():
     assert "turned by about 90 degrees" in turn
     [leaves] = find_limits(source, make_pose(STANDING + torch.tensor([1.2, 0])))
     assert "out of the picture" in leaves
-    [headless] = find_limits(
-        make_pose(STANDING, areas=areas * (torch.arange(12) != 1)), make_pose(STANDING)
-    )
+    headless_areas = areas * (torch.arange(12) != 1)
+    [headless] = find_limits(make_pose(STANDING, areas=headless_areas, facing=front), source)
     assert "much of the head" in headless
+    raised = STANDING.clone()
+    raised[11, 1] = -0.4
+    [hidden] = find_limits(
+        make_pose(STANDING, hidden=(11,), areas=areas, facing=front), make_pose(raised)
+    )
+    assert "hides the left forearm" in hidden
     areas[0, anatomy.SHINS] = 0
     [missing] = find_limits(source, make_pose(STANDING))
     assert "shows the shins" in missing

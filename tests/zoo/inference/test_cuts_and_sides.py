@@ -117,6 +117,6 @@ def test_fusion_lessens_jitter_and_keeps_steady_motion_and_leaps():
     truth = np.ones((40, 5, 3))
     truth[..., 0] = 3 * np.arange(40)[:, None]
     truth[20:, :, 1] = 60
-    np.testing.assert_allclose(fuse_points(truth, 100), truth, atol=0.02)
+    np.testing.assert_allclose(fuse_points(truth, 100, 25), truth, atol=0.02)
     noise = np.random.default_rng(0).normal(size=truth.shape) * (1, 1, 0)
-    assert (fuse_points(truth + noise, 100) - truth).std() < 0.65 * noise.std()
+    assert (fuse_points(truth + noise, 100, 25) - truth).std() < 0.65 * noise.std()

@@ -81,9 +81,24 @@ def test_a_person_keeps_their_place_in_a_clip_that_begins_empty(photo, draw_pers
     with pytest.warns(KeypointZooWarning, match="no person is found in some frames"):
         animate(NAME, "photo.png", "clip.mp4", "moved.mp4")
     frames = list(VideoReader("moved.mp4"))
-    before, after = (zoo.predict(model, frames[t]).xy[0, 0] for t in (0, -1))
+    assert len(frames) == 6
+    before, after = (zoo.predict(model, image).xy[0, 0] for image in (photo, frames[-1]))
     assert np.abs(after - before)[[2, 3, 12]].max() < 6
     assert before[WRIST, 1] < after[12, 1] < after[WRIST, 1]
+
+
+def test_corrected_poses_drive_a_cut_out_that_stays_transparent(photo, model):
+    tracks = zoo.predict(model, [photo] * 3, fps=10)
+    elbow = tracks.xy[2, 0, WRIST - 1]
+    tracks.xy[2, 0, WRIST] = np.add(elbow, (0, 20))  # the forearm hangs down
+    tracks.save("poses.npz")
+    opacity = np.where(zoo.predict(model, photo, masks=True).masks[0][0], 255, 0).astype(np.uint8)
+    cv2.imwrite("cut.png", np.dstack((photo[..., ::-1], opacity)))
+    first, _, last = np.asarray(zoo.animate(model, "cut.png", "poses.npz"))[..., 3]
+    assert ((first > 127) != (opacity > 127)).sum() < 0.25 * (opacity > 127).sum()
+    x, y = np.rint(np.add(elbow, (0, 14))).astype(int)
+    assert last[y, x - 4 : x + 5].max() > 200 > 50 > first[y, x - 4 : x + 5].max()
+    assert not last[:, : MARGIN // 2].any()
 
 
 def test_inputs_without_a_person_are_refused(photo, capsys):

@@ -125,6 +125,9 @@ def _carry(
         # Tracks that end apart follow two limbs, and between these lies the background.
         are_apart = errors > MAX_BLENDED_ERROR * max_error
         mix = np.where(are_apart[:, None], mix.round(), mix)
+        # Both tracks of a fast wrist slide up its sleeve, so their mean would too.
+        forward += is_sure[:, None] * share * (end - forward[-1])
+        backward += is_sure[:, None] * (1 - share) * (start - backward[0])
     xy = [to_pixels(*pair) for pair in zip(forward + mix * (backward - forward), affines)]
     scores = ends[0, :, 2:] + share * (ends[1, :, 2:] - ends[0, :, 2:])
     points: Array = np.concatenate((xy, scores), axis=-1)

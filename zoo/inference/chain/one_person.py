@@ -63,7 +63,9 @@ def drop_intruders(
         rows = np.flatnonzero(is_measured & (tracks == track))
         for stretch, usual in _iter_odd_stretches(looks[rows], times[rows]):
             own = rows[stretch]
-            around = np.searchsorted(times, times[own[[0, -1]]] + (-PASSING_SECONDS, PASSING_SECONDS))
+            around = np.searchsorted(
+                times, times[own[[0, -1]]] + (-PASSING_SECONDS, PASSING_SECONDS)
+            )
             others = np.arange(*around)
             distances = np.linalg.norm(centers[others] - centers[own].mean(axis=0), axis=1)
             is_near = distances < estimates.sides[own].mean()
@@ -75,7 +77,7 @@ def drop_intruders(
 
 
 def _iter_odd_stretches(looks: Array, times: Array) -> Iterator[tuple[slice, Array]]:
-    """Yield the stretches of a track's looks (N, D) that differ from the same look on both sides."""
+    """Yield the stretches of a track's looks (N, D) that differ from one look on both sides."""
     recent, row = deque(looks[:1], REMEMBERED_POSES), 1
     while row < len(looks):
         usual = np.median(recent, axis=0)

@@ -21,7 +21,7 @@ NUM_PEAKS = 3
 MIN_POSE_POINTS = 3  # whose median tells how the whole pose has moved
 CHUNK_FRAMES = 1024  # whose moves are in memory at a time
 RADIUS = 4  # frames on either side
-TIME_SIGMA = 1.5  # frames
+TIME_SIGMA, MAX_TIME_SIGMA = 0.06, 1.5  # in seconds, and in frames
 SPACE_SIGMA = 0.1  # sides of a crop; a point that is much further off has really moved
 SLOPE_RIDGE = 1e-3  # keeps the line of a point without neighbours level
 MIN_WEIGHT = 1e-6
@@ -97,7 +97,7 @@ def decode(
     thresholds: PredictThresholds,
     pairs: Pairs = (),
     cuts: Sequence[int] = (),
-    fuse: bool = False,
+    fused_fps: float | None = None,
 ) -> Array:
     """Return x, y and score (T, N, K, 3) of each individual; NaN where it is absent.
 
@@ -109,7 +109,7 @@ def decode(
         thresholds: those of the model.
         pairs: the left and right keypoints that keep their sides through a video.
         cuts: the frames that do not continue the one before.
-        fuse: whether poses with ``pairs`` are also averaged over time; else points are only chosen.
+        fused_fps: the frame rate, if poses with ``pairs`` are also to be averaged over time.
     """
     num_frames, shape, frames = len(estimates.counts), estimates.peaks.shape[1:], estimates.frames
     count = num_individuals or int(individuals.max(initial=0)) + 1
@@ -125,20 +125,21 @@ def decode(
         crop_side = float(np.median(estimates.sides[rows]))
         for start, stop in pairwise([0, *cuts, num_frames]):
             shot = track_peaks[start:stop]
-            points[start:stop, individual] = _decode_shot(shot, crop_side, pairs, fuse, thresholds)
+            decoded = _decode_shot(shot, crop_side, pairs, fused_fps, thresholds)
+            points[start:stop, individual] = decoded
     return points
 
 
 def _decode_shot(
-    peaks: Array, crop_side: float, pairs: Pairs, fuse: bool, thresholds: PredictThresholds
+    peaks: Array, crop_side: float, pairs: Pairs, fps: float | None, thresholds: PredictThresholds
 ) -> Array:
     """Return the points (T, K, 3) of one individual between two cuts, from peaks (T, K, P, 3)."""
     points = choose_in_windows(peaks, thresholds)
     if pairs:
         for run in _iter_runs(np.isfinite(peaks[:, :, 0, :2]).all(axis=(1, 2))):
             points[run[:, None, None], np.array(pairs)] = choose_sides(peaks[run], crop_side, pairs)
-            if fuse:
-                points[run] = fuse_points(points[run], crop_side)
+            if fps:
+                points[run] = fuse_points(points[run], crop_side, fps)
     return points
 
 
@@ -232,7 +233,7 @@ def _sustained(motion: Array) -> Array:
     return np.clip(motion, np.minimum(before, after), np.maximum(before, after))
 
 
-def fuse_points(points: Array, crop_side: float) -> Array:
+def fuse_points(points: Array, crop_side: float, fps: float) -> Array:
     """Move each point onto a line through its neighbours in time, of which sure ones count most.
 
     A steady motion stays as it is, also at its ends, and so does a leap. Scores are kept.
@@ -240,7 +241,7 @@ def fuse_points(points: Array, crop_side: float) -> Array:
     Shapes:
         (T, K, 3) with x and y in pixels and a score, in consecutive frames -> (T, K, 3)
     """
-    xy = points[..., :2]
+    xy, sigma = points[..., :2], min(TIME_SIGMA * fps, MAX_TIME_SIGMA)
     trust = np.nan_to_num(points[..., 2:], nan=1.0) ** 2 + MIN_WEIGHT
     margins = (RADIUS, RADIUS), (0, 0), (0, 0)
     padded_xy = np.pad(xy, margins)
@@ -252,7 +253,7 @@ def fuse_points(points: Array, crop_side: float) -> Array:
         rows = slice(RADIUS + lag, RADIUS + lag + len(points))
         offsets = padded_xy[rows] - xy
         distances = np.linalg.norm(offsets, axis=-1, keepdims=True) / (SPACE_SIGMA * crop_side)
-        weights = padded_trust[rows] * np.exp(-((lag / TIME_SIGMA) ** 2 + distances**2) / 2)
+        weights = padded_trust[rows] * np.exp(-((lag / sigma) ** 2 + distances**2) / 2)
         lags += np.multiply.outer((1, lag, lag**2), weights)
         moments += np.multiply.outer((1, lag), weights * offsets)
     lags[2] += SLOPE_RIDGE * lags[0]
