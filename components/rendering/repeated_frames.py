@@ -27,8 +27,9 @@ def skip_repeats(clip: Tensor, times: Array, least: int) -> tuple[list[int], Arr
     changes = differences.topk(min(NUM_CHANGED_PIXELS, differences.shape[1])).values.mean(dim=1)
     is_new = np.r_[True, (changes > MAX_REPEAT_CHANGE * changes.quantile(USUAL_QUANTILE)).tolist()]
     numbers = np.flatnonzero(is_new)
-    # Somebody who has come to rest changes as little, but for longer.
-    if len(numbers) < least or np.diff([*numbers, len(clip)]).max() > MAX_SHOWINGS:
+    # Somebody at rest changes as little for longer, and a gesture does so once, where it turns.
+    is_resting = np.diff([*numbers, len(clip)]).max() > MAX_SHOWINGS
+    if is_resting or not least <= len(numbers) < len(clip) - 1:
         return list(range(len(clip))), times
     evenly = np.linspace(numbers[0], numbers[-1], len(numbers))
     return numbers.tolist(), np.interp(evenly, np.arange(len(times)), times)

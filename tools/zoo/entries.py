@@ -221,7 +221,7 @@ ENTRIES = {
             "A camera that pans. The background and all other people stand still, and a "
             "shadow stays in its place.",
             "A walker's foot or hand may come loose, and a person who bends may rise a little.",
-            "All that `factorized-people` cannot draw, such as a turn, a skirt or a held object.",
+            "All that `factorized-people` cannot draw, such as a turn or a robe.",
         ),
     ),
     "factorized-people": BundledEntry(
@@ -245,9 +245,9 @@ ENTRIES = {
         failures=(
             "Turns: it cannot show a side of the person that the picture lacks, and warns. A face "
             "keeps its expression, and a hand its shape.",
-            "What an arm or the person hides gets the colours around it, and no pattern. A face "
+            "What an arm or the person hides is only guessed from what lies around it. A face "
             "behind a hand is lost, and a shadow stays in its place.",
-            "Skirts, robes, and things that a person holds, which tear or stay behind. Children, "
+            "Robes, and held things that are thin or have the background's colours. Children, "
             "and people in wheelchairs or without a limb: no generated figure is like them.",
             "People who embrace or hide each other. It draws only the main person, and the "
             "others count as background.",

@@ -1,7 +1,7 @@
 """Render every image in the pose of every other one.
 
 The result is a grid: the poses above, the appearances on the left. For a whole
-video in another image's appearance: keypoint-zoo animate --absolute.
+video in another image's appearance: keypoint-zoo animate.
 factorized-people, the models that find a head, and the configs named *_warp,
 *_subject or *_clip render each image at its size; only they take --box.
 """

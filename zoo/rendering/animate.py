@@ -192,8 +192,8 @@ def animate(
         triples = ((frame, *each) for frame, each in zip(shown, drawn))
         rows = track_progress(triples, len(poses.xy), str(out or "drawing"))
         images = _iter_frames(canvas, None, rows, layer, None, whole if side_by_side else None)
-        timing = dance.clip, dance.fps
-        return _deliver(images, *timing, out, paths, precision, reference_frame)
+        paths = [*paths, dance.clip.path] if dance.clip and paths else paths
+        return _deliver(images, dance.clip, dance.fps, out, paths, precision, reference_frame)
     if is_stored(driving):
         raise ConfigError(f"stored poses drive only a model of people, and {ref} needs the clip.")
     picture, video = still.read(0), open_clip(driving, whole.background, "driving")
@@ -215,8 +215,8 @@ def animate(
     crops_faces = not is_portrait and (face_model is not None or (crop and is_face_model))
     if (is_portrait or is_heads) and face_model is not None:
         raise ConfigError(f"{ref} has its own face finder. Leave out --face-model.")
-    chooses_person = finds_subject(model) and not crop
-    if driving_box is not None and not (is_portrait or crops_faces or chooses_person):
+    chooses_subject = finds_subject(model) and not crop
+    if driving_box is not None and not (is_portrait or crops_faces or chooses_subject):
         raise ConfigError(
             "--driving-box chooses a face, for a portrait model or for --crop with a model of "
             "VoxCeleb, or a person for factorized-people. Leave it out."
@@ -225,7 +225,7 @@ def animate(
     if layer != "render":
         drawing.require_own_size("--layer")
     check_layer(layer, renders.layer_names)
-    if chooses_person:
+    if chooses_subject:
         driving_box = driving_box and to_crop(driving_box, "--driving-box")
         whole = Drawing(model, ref, driving_box)
     if is_relative:

@@ -150,7 +150,9 @@ class Drawing:
         has_background = find_method(model, "iter_forecast") and getattr(
             model, "context_background", False
         )
-        if has_background or isinstance(model, HeadForecast):
+        if isinstance(model, HeadForecast):  # it sees only few frames, and a head may be small
+            return self.canvas(frame).region
+        if has_background:
             return self.canvas(frame).reduced(MAX_CONTEXT_SIDE).region
         return self.preprocess.fitted(frame)[0]
 
@@ -164,9 +166,8 @@ class Drawing:
         model = self._model
         iterate = find_method(model, "iter_forecast")
         size = context[-1].shape[1::-1]  # the images of a folder may differ
-        if isinstance(model, HeadForecast):  # it sees only few frames
+        if isinstance(model, HeadForecast):
             options |= {"where": where, **self._choice}
-            context, size = [*context[:-1], canvas.region], canvas.region_size
         seen = [resize(frame, size) for frame in context]
         frames, last = self.to_tensor(seen)[None], self.to_tensor([canvas.region])
         if draws_own_predictions(model):

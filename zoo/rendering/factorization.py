@@ -6,6 +6,7 @@ import numpy as np
 from torch import Tensor
 
 from components.data.media.resize import cut_window, fit_affine, to_pixels
+from components.data.media.transparency import put_on_white
 from components.data.tracking.motion.windows import window_around
 from components.rendering.heads.crops import to_box, to_head
 from components.visualization.landmarks import draw_landmarks, draw_parts
@@ -65,7 +66,8 @@ def draw_panels(
 
     picture, scale = show(canvas.picture), np.divide(size, view[2:])
     pixels = (to_pixels(xy, fit_affine((0, 0), crop=canvas.window)) + 0.5 - view[:2]) * scale - 0.5
-    drawn = {layer: show(canvas.compose(outputs, layer=layer)) for layer in (*layers, "render")}
+    drawn = {layer: show(canvas.compose(outputs, layer=layer)) for layer in layers}
+    drawn["render"] = show(put_on_white(canvas.compose(outputs, layer="render")))
     ground = drawn["render"] if on_render else picture
     panels = {"input": picture, "landmarks": draw_landmarks(ground, pixels, edges)}
     corner, sides = np.subtract(seen[:2], view[:2]) * scale, scale * seen[2:]

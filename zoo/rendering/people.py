@@ -26,6 +26,7 @@ from components.rendering.bodies.scene import survey_scene
 from components.rendering.bodies.skeleton import LIMB_PARTS, select_joints
 from registry.contract import Landmarks, Outputs
 from registry.findings import Finding, warn
+from registry.runtime.progress import write_line
 from registry.type_aliases import Array
 from zoo.inference.inputs import open_input
 from zoo.inference.predict import find_tracks, make_predictor
@@ -41,6 +42,10 @@ MIN_SEEN_SHARE = 0.2  # of the frames; a limb that is seen less often hardly fol
 UNSEEN = (
     "the clip hardly shows the {joints}, so that limb does not follow it. Correct the result of "
     "`keypoint-zoo predict` with `annotate`, and give that in place of the clip."
+)
+ALONE = (
+    "'{path}' drives the picture without its clip: at {fps} frames per second, without sound, and "
+    "as if the camera stood still. The NAME_tracks.npz of a whole video leads to that video."
 )
 
 
@@ -85,21 +90,28 @@ class Dance:
             )
         source = tracks.source
         is_at_hand = isinstance(source, str) and bool(source) and Path(source).is_file()
-        if is_at_hand and tracks.source_digest == take_fingerprint(source):
+        is_whole = tracks.predicted_frames is None
+        if is_at_hand and is_whole and tracks.source_digest == take_fingerprint(source):
             return cls(path, tracks, open_clip(source, drawing.background, "driving"))
-        return cls(path, tracks, None)
+        dance = cls(path, tracks, None)
+        write_line(Finding("poses_alone", ALONE, path=path, fps=f"{dance.fps:.3g}"))
+        return dance
 
     @property
     def fps(self) -> float:
         """The frames per second of the result."""
-        return self.clip.fps if self.clip else self.tracks.fps or DEFAULT_FPS
+        if self.clip is not None:
+            return self.clip.fps
+        frames = self.tracks.predicted_frames
+        step = 1 if frames is None or len(frames) < 2 else int(frames[1] - frames[0])
+        return (self.tracks.fps or DEFAULT_FPS) / step
 
     def iter_frames(self) -> Iterator[Image]:
         """Yield the frames of the clip; raise ValueError if only its joints are at hand."""
         if self.clip is None:
             raise ValueError(
-                f"--side-by-side needs the clip of '{self.path}', which has moved or changed. Give "
-                "its NAME_tracks.npz, or leave that option out."
+                f"--side-by-side needs the clip, which '{self.path}' does not lead to. Leave that "
+                "option out."
             )
         return iter_same_size(self.clip)
 
@@ -113,6 +125,9 @@ class Dance:
         is_unsure = tracks.confidence <= MIN_CONFIDENCE  # a point without a score counts
         # Landmarks count from a picture's corner, and results from the middle of its first pixel.
         xy = np.where(is_unsure[..., None], np.nan, tracks.xy + 0.5).astype(float)
+        if tracks.sizes is not None:  # the images of a folder are drawn at the size of the first
+            xy *= (tracks.sizes[0] / tracks.sizes)[:, None, None]
+        xy = xy if tracks.predicted_frames is None else xy[tracks.predicted_frames]
         xy = select_joints(xy.swapaxes(0, 1), tracks.names)  # (N, T, 15, 2)
         xy[np.isnan(xy[:, :, [NECK, *SHOULDERS], 0]).sum(axis=2) > 1] = np.nan
         counts = np.isfinite(xy[:, :, NECK, 0]).sum(axis=1)
@@ -122,7 +137,22 @@ class Dance:
         if not counts.any():
             where = f"--driving-box of '{self.path}'" if box else f"'{self.path}'"
             raise ValueError(NOBODY.format(where=where))
-        return np.asarray(xy[counts.argmax() if box else (counts > 0).argmax()])
+        order = np.argsort(-counts, kind="stable") if box else np.arange(len(counts))
+        return _join_tracks(xy[order[counts[order] > 0]])
+
+
+def _join_tracks(tracks: Array) -> Array:
+    """Return the first of some tracks (N, T, 15, 2), continued by the next ones where it has ended.
+
+    A cut gives the same person another number.
+    """
+    joined, is_taken = np.full_like(tracks[0], np.nan), np.zeros(tracks.shape[1], bool)
+    for xy in tracks:
+        shown = np.flatnonzero(np.isfinite(xy[:, NECK, 0]))
+        span = slice(shown[0], shown[-1] + 1)
+        if not is_taken[span].any():
+            joined[span], is_taken[span] = xy[span], True
+    return np.asarray(joined)
 
 
 def _to_regions(box: Crop, size: tuple[int, int]) -> Regions:
@@ -165,7 +195,12 @@ def retarget_dance(
     if dance.clip is not None:
         camera, is_own_scene, xy = survey_scene(dance.iter_frames(), xy, canvas.region, own_xy)
     sizes = dance.tracks.sizes
-    width, height = (np.nanmax(xy, axis=(0, 1)) if sizes is None else sizes[0]).tolist()
+    if absolute and sizes is None:
+        raise ValueError(
+            f"--absolute needs the size of the frames, which '{dance.path}' lacks. Give its "
+            "NAME_tracks.npz."
+        )
+    width, height = (1, 1) if sizes is None else sizes[0].tolist()  # then it is not used
     clip = ClipJoints(xy, (width, height), dance.fps, camera, is_own_scene, reference_frame)
     return retarget_clip(pose, clip, absolute)
 

@@ -89,7 +89,7 @@ def _check_count(count: int) -> None:
         raise ConfigError(
             f"swap draws every pair, and {count:,} exceeds its limit of {MAX_SWAPPED_PICTURES} "
             "pictures. Give fewer, or draw one picture in the poses of a clip with `keypoint-zoo "
-            "animate --absolute`."
+            "animate`."
         )
 
 

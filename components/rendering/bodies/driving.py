@@ -84,7 +84,7 @@ def retarget_clip(source: Landmarks, clip: ClipJoints, absolute: bool = False) -
         source: the pose of the picture, as ``PersonFinder`` gives it.
         clip: what drives it.
         absolute: the person takes the place and the size of the clip's, whose frames are fitted
-            into the picture. They do so in any case if the clip shows that very person and scene.
+            into the picture. They also do so if the clip shows that scene, and that build.
     """
     own_xy = to_known_pixels(source)[0]
     size = 2 * need(source, "extra.half_size")[0].double().cpu().numpy()
@@ -154,6 +154,7 @@ class ClipDriver:
     def __init__(self, finder: PersonFinder, source_pose: Landmarks, absolute: bool) -> None:
         self._finder, self._source_pose, self._absolute = finder, source_pose, absolute
         self._last: Landmarks | None = None
+        self._drawn: Tensor | None = None  # the neck of the last pose
         self._xy = np.empty((0, len(JOINTS), 2))
 
     @torch.no_grad()
@@ -171,6 +172,9 @@ class ClipDriver:
             own = ClipJoints.of_poses(self._source_pose)
             clip = ClipJoints(own.xy.repeat(len(frames), axis=0), own.size, is_own_scene=True)
         poses = retarget_clip(self._source_pose, clip, self._absolute)
+        if self._drawn is not None and not self._absolute:  # the path goes on where it was
+            poses.xy[..., 0] += (self._drawn - poses.xy[-len(frames) - 1, NECK])[0]
+        self._drawn = poses.xy[-1, NECK]
         return select_poses(poses, slice(-len(frames), None))
 
 

@@ -19,6 +19,7 @@ STEADY_SECONDS = 0.04  # over which the body's path is smoothed, as a standard d
 STEP_SECONDS = 0.5  # within which the feet of somebody who walks change their distance
 MIN_STEP, FULL_STEP = 0.1, 0.2  # metres of that change
 JUMP_SECONDS = 1.2  # what stays up for longer is the ground, as on stairs
+MAX_SPEED = 15.0  # metres per second; anything faster is a cut
 MIN_JUMP = 0.06  # metres
 BODY_MARGIN = 0.15  # metres around the joints
 BODY_JOINTS = [NECK, *SHOULDERS, *HIPS, *KNEES, *ANKLES]
@@ -48,11 +49,11 @@ def place_on_own_ground(
     feet = posed.xy[:, ANKLES]
     if not _has_feet(xy) or np.isnan(own_xy[ANKLES]).any() or np.isnan(feet).any():
         return posed.xy  # its hips stay
-    travel, lift = _measure_path(complete_joints(xy)[:, ANKLES], posed.driver.sizes, fps, camera)
+    travel, lift = _measure_path(complete_joints(xy), posed.driver.sizes, fps, camera)
     # Steps are as long as the legs that take them.
     legs = [each.lengths[LEG_BONES].sum() for each in (posed.own, posed.driver)]
     pixels = posed.own.sizes[0] * legs[0] / legs[1]
-    shifts = _find_support(own_xy[None, ANKLES]) - _find_support(feet)
+    shifts = _find_support(own_xy[None]) - _find_support(posed.xy)
     shifts[:, 1] -= pixels * lift
     standing = posed.xy + _steady(shifts, fps)[:, None]
     margin = BODY_MARGIN * posed.own.sizes[0]
@@ -68,34 +69,34 @@ def place_as_driver(posed: Posed, xy: Array) -> tuple[Array, Array]:
     scales = posed.driver.sizes / posed.own.sizes[0]
     joints, theirs = posed.xy * scales[:, None, None], complete_joints(xy)
     if _has_feet(xy) and np.isfinite(joints[:, ANKLES]).all():
-        shifts = _find_support(theirs[:, ANKLES]) - _find_support(joints[:, ANKLES])
+        shifts = _find_support(theirs) - _find_support(joints)
     else:
         shifts = theirs[:, NECK] - joints[:, NECK]
     return joints + shifts[:, None], scales
 
 
 def _has_feet(xy: Array) -> bool:
-    return bool((np.isfinite(xy[:, ANKLES, 0]).mean(axis=0) >= MIN_FEET_SHARE).all())
+    is_seen = np.isfinite(xy[..., 0])
+    return bool((is_seen[:, ANKLES].sum(axis=0) >= MIN_FEET_SHARE * is_seen[:, NECK].sum()).all())
 
 
-def _find_support(ankles: Array) -> Array:
-    """Return the point (T, 2) between two ankles (T, 2, 2), at the height of the lower one."""
-    return np.stack((ankles[..., 0].mean(axis=1), ankles[..., 1].max(axis=1)), axis=1)
+def _find_support(xy: Array) -> Array:
+    """Return the point (T, 2) between the ankles, at the height of the lowest joint."""
+    return np.stack((xy[:, ANKLES, 0].mean(axis=1), np.nanmax(xy[..., 1], axis=1)), axis=1)
 
 
 def _steady(path: Array, fps: float) -> Array:
     return np.asarray(gaussian_filter1d(path, STEADY_SECONDS * fps, axis=0, mode="nearest"))
 
 
-def _measure_path(
-    ankles: Array, sizes: Array, fps: float, camera: Array | None
-) -> tuple[Array, Array]:
+def _measure_path(xy: Array, sizes: Array, fps: float, camera: Array | None) -> tuple[Array, Array]:
     """Return the metres (T,) that a person is from their usual place, and above the ground."""
-    support = _find_support(ankles)
+    support, ankles = _find_support(xy), xy[:, ANKLES]
     before = support[:-1]
     if camera is not None:
         before = np.einsum("tij,tj->ti", camera[..., :2], before) + camera[..., 2]
     steps = np.vstack(((0, 0), (support[1:] - before) / sizes[1:, None]))
+    steps[np.linalg.norm(steps, axis=1) * fps > MAX_SPEED] = 0
 
     depths = steps[:, 1].cumsum()
     span = round(JUMP_SECONDS * fps) | 1

@@ -7,7 +7,7 @@ import cv2
 import numpy as np
 
 from components.data.tracking.motion.camera import estimate_homography
-from components.rendering.bodies.anatomy import ELBOWS, HEAD_CENTER, HIPS, KNEES, SHOULDERS
+from components.rendering.bodies.anatomy import ELBOWS, HEAD_CENTER, HIPS, KNEES, NECK, SHOULDERS
 from components.rendering.bodies.skeleton import fill_gaps, measure_sizes
 from registry.type_aliases import Array
 
@@ -17,6 +17,7 @@ MIN_BACKGROUND_SHARE = 0.05
 MAX_ASPECT_RATIO = 1.02
 MAX_SCENE_DIFFERENCE = 8.0  # grey levels, on average; another frame's noise and light are less
 MAX_LOOK_DIFFERENCE = 25.0
+MIN_TEXTURE = 3.0  # the standard deviation of a background that can be recognised
 LOOK_JOINTS = (SHOULDERS, HIPS, KNEES, ELBOWS, [HEAD_CENTER], [*SHOULDERS, *HIPS])
 PATCH_SIDE = 15  # pixels around a joint, by which it is found again
 MAX_PATCH_DIFFERENCE = 8.0
@@ -48,6 +49,7 @@ def survey_scene(frames: Iterable[Array], xy: Array, picture: Array, own_xy: Arr
     """
     own, own_factor = _shrink(picture)
     own_box, own_look = _draw_box(own, own_xy * own_factor), _describe(own, own_xy * own_factor)
+    reach = MAX_JOINT_ERROR * measure_sizes(own_xy[None] * own_factor)[0]
     steps, last, is_own_scene = [], None, False
     errors = np.full_like(xy, np.nan)
     for frame, joints, error in zip(frames, xy, errors):
@@ -66,8 +68,12 @@ def survey_scene(frames: Iterable[Array], xy: Array, picture: Array, own_xy: Arr
             is_free |= is_free.mean() < MIN_BACKGROUND_SHARE  # then the person is the scene
             difference = cv2.absdiff(fitted, own)[is_free]
             looks = np.abs(_describe(view, joints * factor) - own_look).mean(axis=1)
+            # One plain wall is like another, so there the person must also stand in the same place.
+            moves = np.linalg.norm(joints * factor - own_xy * own_factor, axis=1)
+            is_in_place = (moves[[NECK, *SHOULDERS]] < 2 * reach).all()
             is_own_scene = bool(
                 difference.mean() < MAX_SCENE_DIFFERENCE
+                and (own[is_free].std(axis=0).max() > MIN_TEXTURE or is_in_place)
                 and np.isfinite(looks).any()
                 and np.nanmedian(looks) < MAX_LOOK_DIFFERENCE
             )

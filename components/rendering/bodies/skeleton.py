@@ -7,7 +7,6 @@ gives the build. What remains is foreshortening.
 Legend: T frames, B bones. Joints (T, 15, 2) are in pixels, and NaN where they are unknown.
 """
 
-import warnings
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -107,5 +106,10 @@ def fill_gaps(values: Array) -> Array:
 
 
 def _find_full(values: Array, axis: int) -> Array:
-    with warnings.catch_warnings(action="ignore", category=RuntimeWarning):  # all may be NaN
-        return np.asarray(np.nanquantile(values, FULL_LENGTH, axis=axis))
+    """Return what `np.nanquantile` does, which loops over the rows in Python."""
+    ranks = FULL_LENGTH * (np.isfinite(values).sum(axis=axis, keepdims=True) - 1).clip(0)
+    ordered = np.sort(values, axis=axis)  # NaN comes last
+    low, high = (
+        np.take_along_axis(ordered, each.astype(int), axis) for each in (ranks, np.ceil(ranks))
+    )
+    return np.asarray((low + ranks % 1 * (high - low)).squeeze(axis))

@@ -116,3 +116,13 @@ def test_a_driver_of_frames_bridges_one_without_a_person():
     with pytest.warns(KeypointZooWarning, match="no person is found in some frames"):
         poses = ClipDriver(Finder(), make_pose(OWN), absolute=False)(frames)
     np.testing.assert_allclose(to_pixels(poses), clip[:8], atol=3)
+
+
+def test_a_walker_who_enters_late_still_travels():
+    clip = np.concatenate((np.full((40, 15, 2), np.nan), walk()))
+    assert np.ptp(drive(clip)[:, NECK, 0]) == pytest.approx(120, rel=0.1)
+
+
+def test_a_handstand_rests_on_the_ground():
+    [moved] = drive([SIDE - stand(arms=3.0)])
+    assert moved[WRISTS, 1].max() == pytest.approx(OWN[ANKLES[0], 1], abs=3)

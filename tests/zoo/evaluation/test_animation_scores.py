@@ -62,8 +62,10 @@ def test_each_score_stands_beside_that_of_the_unmoved_picture(clip, mouse, tmp_p
 
 def test_mistakes_are_named_before_anything_is_judged(clip, tmp_path, capsys):
     write_folder(tmp_path / "short", clip[:1])
+    write_folder(tmp_path / "narrow", [frame[:, ::2] for frame in clip])
     (tmp_path / "moved.mp4").touch()
     for words, message in (
+        ("narrow --clip clip", "so they cannot be compared"),
         ("short --clip clip", "'short' has 1 frame, but 'clip' has 2"),
         ("moved.mp4", "give the clip that it should equal"),
         ("named-person-v2 --clip clip", "give the file that animate has written"),

@@ -42,3 +42,10 @@ def test_a_waver_who_is_misread_in_half_of_the_frames_faces_the_camera():
     found[:11] = found[:11, OTHER_SIDE]
     chosen = choose_sides(with_scores(found)[:, :, None], 250, pairs)
     np.testing.assert_allclose(chosen[..., :2], wave()[:, pairs], atol=1e-3)
+
+
+def test_a_clip_without_anybody_has_no_intruder():
+    none = np.empty(0, np.float32)
+    peaks = np.empty((0, len(JOINTS), 1, 3), np.float32)
+    estimates = Estimates(counts=np.zeros(5, int), scores=none, sides=none, peaks=peaks)
+    assert drop_intruders(estimates, np.empty(0, int), JOINTS, 25, []).tolist() == []

@@ -99,6 +99,7 @@ def test_corrected_poses_drive_a_cut_out_that_stays_transparent(photo, model):
     x, y = np.rint(np.add(elbow, (0, 14))).astype(int)
     assert last[y, x - 4 : x + 5].max() > 200 > 50 > first[y, x - 4 : x + 5].max()
     assert not last[:, : MARGIN // 2].any()
+    assert main(["edit", NAME, "cut.png", "--layer", "all", "--out", "all.png"]) == 0
 
 
 def test_inputs_without_a_person_are_refused(photo, capsys):
