@@ -21,7 +21,7 @@ FRAME_SCORES_FILE = "frame_scores.json"
 MIN_CLIPS = 5  # fewer are cut into so many stretches
 EXPLANATION = (
     "Each difference is measured on the same test frames. Its interval covers the choice of the "
-    "test clips, or of stretches of a few, but not the luck of a training; --seeds shows that."
+    "test data, but not the luck of a training; --seeds shows that."
 )
 
 

@@ -68,7 +68,7 @@ def _choose_shifts(
     shifts += [(d, a) for d in downs[::DIAGONAL_STEP] for a in acrosses[::DIAGONAL_STEP]]
     costs = np.stack([_measure_costs(image, is_source, fill, by, reach) for by in shifts])
 
-    chosen, best = list[Array](), np.full(int(is_filled.sum()), NO_MATCH, np.float32)
+    chosen, best = list[int](), np.full(int(is_filled.sum()), NO_MATCH, np.float32)
     in_hole = costs[:, is_filled]
     while len(chosen) < MAX_SHIFTS and (gains := (best - in_hole).clip(0).sum(axis=1)).any():
         chosen.append(int(gains.argmax()))

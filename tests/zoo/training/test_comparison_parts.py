@@ -104,6 +104,15 @@ def test_an_individual_is_held_out_with_all_its_clips_and_poses(clips, tmp_path)
     assert len(build_split(cfg, "prior")) == 4 * LENGTH
 
 
+def test_labels_of_clips_that_are_not_given_serve_as_no_poses(clips, tmp_path):
+    labels = write_table(tmp_path / "labels.csv", NAMES)
+    (tmp_path / "some").mkdir()
+    for name in NAMES[:2]:
+        shutil.copy(clips / f"{name}.mp4", tmp_path / "some")
+    cfg = share_data(tmp_path / "some", labels, None, True).load_config("keypointgan_video", {})
+    assert len(build_split(cfg, "prior")) == LENGTH
+
+
 def test_a_single_labelled_clip_is_split_in_time(clips, tmp_path):
     labels = write_table(tmp_path / "labels.csv", ["bea"])
     cfg = share_data(clips, labels, None, True).load_config("keypointgan_video", {})

@@ -155,7 +155,9 @@ def share_data(
         prior = {"source": os.path.expanduser(poses or str(labels))}
         if labels is not None:
             root = Path(data).expanduser()
-            prior["exclude"] = _find_held_out_poses(prior["source"], frames, root, first_held_out)
+            prior["exclude"] = _find_held_out_poses(
+                prior["source"], frames, root, first_held_out, are_labels=poses is None
+            )
         placement, remarks = _place_poses(prior, frames)
         prior |= placement
         notes += remarks
@@ -187,7 +189,7 @@ def _hold_out(frames: Frames) -> tuple[dict[str, Any], dict[str, Any], Array, Fi
         patterns = list(map(glob.escape, held_out))
         note = Finding(
             "held_out_clips",
-            "no run learns from {count}, on whose labels all are scored: {clips}",
+            "kept out of the training, to score all runs: {count} ({clips})",
             "note",
             count=format_count(len(held_out), "clip"),
             clips=list_some(held_out),
@@ -207,9 +209,12 @@ def _hold_out(frames: Frames) -> tuple[dict[str, Any], dict[str, Any], Array, Fi
 
 
 def _find_held_out_poses(
-    poses: str, frames: Frames, root: Path, first_held_out: Array
+    poses: str, frames: Frames, root: Path, first_held_out: Array, are_labels: bool
 ) -> list[str]:
-    """Return the names that files of poses have for held-out frames, or for their whole clips."""
+    """Return the names that files of poses have for held-out frames, or for their whole clips.
+
+    If they ``are_labels``, so are the names of unknown clips, which may show a scored person.
+    """
     source = frames.frame_source()
     recordings = [
         RecordingFrames(root / name, name, [source.frame_name(clip, t) for t in range(length)])
@@ -224,7 +229,8 @@ def _find_held_out_poses(
                 labels, file, recordings, "--poses", say=_ignore, is_partial=True
             )
             for name, (clip, t) in zip(labels.frames, np.asarray(matched.places).tolist()):
-                (held_out if clip >= 0 and t >= first_held_out[clip] else others).add(name)
+                is_held_out = are_labels if clip < 0 else t >= first_held_out[clip]
+                (held_out if is_held_out else others).add(name)
     mixed = {"", *map(clip_name, others)}
     return sorted({name if clip_name(name) in mixed else clip_name(name) for name in held_out})
 
