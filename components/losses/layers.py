@@ -49,14 +49,14 @@ class Layers(nn.Module):
         self.pos_weight = pos_weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        layers, render = outputs.layers, need(outputs, "render")
-        target = need(batch, "target")
+        layers, target = outputs.layers, need(batch, "target")
         # a pseudo-label: no gradient flows through it
         foreground = at_least_float32(find_foreground(batch).detach())
         weight = 1 + (self.pos_weight - 1) * foreground
         scene = need(batch, "source_scene")
         background_weight = 1 + 9 * find_foreground(batch, "source")
         if layers is None or layers.mask is None:
+            render = need(outputs, "render")
             errors = [_weighted_l1(render, target, 1 - foreground)]
             errors.append(_weighted_l1(render, target, foreground))
         else:

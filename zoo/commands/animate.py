@@ -68,7 +68,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--face-model", metavar="REF", help="crop both faces with this portrait model's face finder"
     )
-    add_shared(parser, "--layer", choices=(*SHARED_ARGUMENTS["--layer"]["choices"], "subject"))
+    layers = (*SHARED_ARGUMENTS["--layer"]["choices"], "subject")
+    text = "what to write, of a model with layers: %(choices)s; default: render"
+    add_shared(parser, "--layer", metavar="LAYER", choices=layers, help=text)
     add_shared(parser, "--device", "--precision")
 
 

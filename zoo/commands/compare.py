@@ -5,10 +5,10 @@ optical flow on the clips of --data. With --labels, all runs get the same test
 frames and the same score. Otherwise each config is scored as its file says.
 
 Every CONFIG is trained with every combination of the values of --grid, one run
-at a time on each GPU or, without any, on up to four cores. The number of iterations
-follows from a short speed test, so the learning-rate schedule runs to its end.
-It is the same for all seeds and switches, and train.iterations sets it instead
-of --minutes. To give a KEY to one config only, write CONFIG:KEY.
+at a time on each GPU or, without any, on up to four cores. The number of
+iterations follows from a short speed test, so the learning-rate schedule runs
+to its end. It is the same for all seeds and switches, and train.iterations sets
+it instead of --minutes. To give a KEY to one config only, write CONFIG:KEY.
 
 The output folder gets compare.html with scores, baselines, paired differences
 and a panel of each run. Repeat the command after an interruption: finished runs

@@ -1,13 +1,13 @@
 """The cheapest path through the states of a chain."""
 
 from collections.abc import Iterable
+from typing import Any
 
 import numpy as np
+from numpy.typing import NDArray
 
-from registry.type_aliases import Array
 
-
-def viterbi(costs: Array, transitions: Iterable[Array]) -> Array:
+def viterbi(costs: NDArray[Any], transitions: Iterable[NDArray[Any]]) -> NDArray[Any]:
     """Return the cheapest states of each of any number of independent chains.
 
     Shapes: costs (T, ..., S), T - 1 transitions (..., to, from) -> (T, ...)

@@ -11,10 +11,10 @@ from torch.nn import functional as F
 from components.ops.grid import plane
 from components.ops.image import windows
 from components.ops.image.foreground_mask import dilate
-from components.ops.image.patterns import continue_pattern
 from components.ops.image.rescale import shrink
 from components.ops.warp import warp
 from components.rendering.bodies.part_maps import Parts
+from components.rendering.patterns import continue_pattern
 from registry.contract import Landmarks, Layers, Outputs, need
 
 MAX_HOLE_SIZE = 256  # pixels along the shorter side of the map of the hole in the background

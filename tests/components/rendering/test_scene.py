@@ -5,10 +5,10 @@ import numpy as np
 import pytest
 import torch
 
-from components.ops.image.patterns import continue_pattern
 from components.rendering.bodies.anatomy import HANDS, PARTS, SHINS, THIGHS, WRISTS
 from components.rendering.bodies.belongings import find_belongings, find_skirt
 from components.rendering.bodies.scene import survey_scene
+from components.rendering.patterns import continue_pattern
 from components.rendering.repeated_frames import skip_repeats
 from tests.support.stick_figures import SIDE, stand, wave
 

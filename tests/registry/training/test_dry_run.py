@@ -110,8 +110,8 @@ def test_a_family_that_takes_any_size(size):
 
 
 def test_parts_that_do_not_fit_together_are_named():
-    line = line_of(config("keypointgan", num_landmarks=3))
-    part = "model.rasterizer (rasterizers/skeleton) fails: ValueError: edges name landmark 14"
+    line = line_of(config("keypointgan", **{"model.rasterizer.edges": [[0, 20]]}))
+    part = "model.rasterizer (rasterizers/skeleton) fails: ValueError: edges name landmark 20"
     assert line.startswith(
         "The parts of the config do not fit each other, or do not fit the data. ("
     )
