@@ -131,8 +131,8 @@ def find_skirt(shown: Array, image: Array, xy: Array, metre: float) -> Array | N
 
 
 def _sample(image: Array, points: Array) -> Array:
-    x, y = np.moveaxis(points.astype(np.float32), -1, 0)
-    return np.asarray(cv2.remap(image, x, y, cv2.INTER_LINEAR, borderMode=cv2.BORDER_REPLICATE))
+    cells = np.rint(points).clip(0, np.subtract(image.shape[1::-1], 1)).astype(int)
+    return np.asarray(image[cells[..., 1], cells[..., 0]])
 
 
 def _widen(mask: Array, cells: int) -> Array:
