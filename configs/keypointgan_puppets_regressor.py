@@ -7,6 +7,7 @@ support, the settings that you do not give are those of its base.
 
 _base_ = "keypointgan_video_regressor.py"
 
+keypoint_names = None  # its keypoints and limbs are given here
 num_landmarks = 15
 edges = (
     *((0, 1), (1, 2), (1, 3), (3, 5), (5, 7), (1, 4), (4, 6)),

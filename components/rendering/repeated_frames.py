@@ -23,7 +23,7 @@ def skip_repeats(clip: Tensor, times: Array, least: int) -> tuple[list[int], Arr
     if len(clip) < 3:
         return list(range(len(clip))), times
     small = torch.cat([shrink(frame[None].float(), COMPARED_SIDE) for frame in clip])
-    differences = small.diff(dim=0).abs().mean(dim=1).flatten(1)
+    differences = small.cpu().diff(dim=0).abs().mean(dim=1).flatten(1)
     changes = differences.topk(min(NUM_CHANGED_PIXELS, differences.shape[1])).values.mean(dim=1)
     is_new = np.r_[True, (changes > MAX_REPEAT_CHANGE * changes.quantile(USUAL_QUANTILE)).tolist()]
     numbers = np.flatnonzero(is_new)

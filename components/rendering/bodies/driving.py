@@ -74,7 +74,7 @@ def to_known_pixels(poses: Landmarks) -> Array:
     is_known = is_shown(poses) & (need(poses, "extra.confidence") > MIN_CONFIDENCE)
     is_known[:, [NECK, *SHOULDERS]] = True  # all else hangs on these
     xy = (poses.xy + 1) * need(poses, "extra.half_size")[:, None]
-    return np.asarray(xy.where(is_known[..., None], torch.nan).detach().double().cpu())
+    return np.asarray(xy.where(is_known[..., None], torch.nan).detach().cpu().double())
 
 
 def retarget_clip(source: Landmarks, clip: ClipJoints, absolute: bool = False) -> Landmarks:
@@ -87,7 +87,7 @@ def retarget_clip(source: Landmarks, clip: ClipJoints, absolute: bool = False) -
             into the picture. They also do so if the clip shows that scene, and that build.
     """
     own_xy = to_known_pixels(source)[0]
-    size = 2 * need(source, "extra.half_size")[0].double().cpu().numpy()
+    size = 2 * need(source, "extra.half_size")[0].cpu().double().numpy()
     fitted = (clip.xy - np.divide(clip.size, 2)) * (size / clip.size).min() + size / 2
     facing = need(source, "extra.facing")[0].tolist()
     posed = turn_bones(
