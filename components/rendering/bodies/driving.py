@@ -172,7 +172,7 @@ class ClipDriver:
             own = ClipJoints.of_poses(self._source_pose)
             clip = ClipJoints(own.xy.repeat(len(frames), axis=0), own.size, is_own_scene=True)
         poses = retarget_clip(self._source_pose, clip, self._absolute)
-        if self._drawn is not None and not self._absolute:  # the path goes on where it was
+        if self._drawn is not None and not self._absolute:  # no jump between two batches
             poses.xy[..., 0] += (self._drawn - poses.xy[-len(frames) - 1, NECK])[0]
         self._drawn = poses.xy[-1, NECK]
         return select_poses(poses, slice(-len(frames), None))
