@@ -152,10 +152,10 @@ def test_every_field_a_loss_reads_must_be_filled(name):
 
 
 WRONG_RUNS = {
-    "a mask, without a compositor": (
+    "a mask, without the scene": (
         dict(losses=dict(mask=dict(type="losses/layers"))),
-        "losses.mask: Layers reads Outputs.layers, which this config does not fill; it "
-        "is produced by a pipeline with a compositor.",
+        "losses.mask: Layers reads Batch.scene, which this config does not fill; it "
+        "is produced by a dataset of clips with scene=True (data.train).",
     ),
     "motion, of a pipeline that redraws": (
         dict(losses=dict(moved=dict(type="losses/pixel", output_key="deformed"))),

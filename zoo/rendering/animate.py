@@ -184,7 +184,7 @@ def animate(
         canvas = drawing.keep_transparent(drawing.canvas(still.read(0)), source)
         pose = drawing.find_subject(canvas.region, f"'{still.path}'")
         chosen = None if driving_box is None else to_crop(driving_box, "--driving-box")
-        dance = Dance.open(model, driving, whole, chosen, finder=finder, subject=subject)
+        dance = Dance.read(model, driving, whole, chosen, finder=finder, subject=subject)
         poses = retarget_dance(dance, canvas, pose, chosen, absolute, reference_frame)
         count = _limit_batch(batch_size, canvas.region)
         drawn = iter_drawn(model, drawing, canvas, pose, poses, count)

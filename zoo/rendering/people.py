@@ -64,7 +64,7 @@ class Dance:
     clip: Recording | None
 
     @classmethod
-    def open(
+    def read(
         cls, model: Any, driving: Any, drawing: Drawing, box: Crop | None, **options: Any
     ) -> Dance:
         """Read stored poses, or predict those within a box as ``zoo.predict`` does with options."""
