@@ -91,6 +91,7 @@ from zoo.results.tracks import Tracks
 from zoo.results.zones import find_crossings
 
 DEFAULT_TRACKER = "trackers/appearance"
+MIN_FLOW_FPS = 10  # below it, a hand moves further between two frames than the flow can follow
 
 
 @dataclass(frozen=True, slots=True)
@@ -334,7 +335,8 @@ class Predictor:
         zoom = choose_zoom(detection, pose, sample(num_samples) if sample else [], is_video)
         films_people = is_video and look_ahead and self.noun is not ANIMAL
         if films_people and fps and self.flow_interval is None:
-            interval = min(interval, max(round(interval * fps / DEFAULT_FPS), 1))
+            scaled = round(interval * fps / DEFAULT_FPS) if fps >= MIN_FLOW_FPS else 1
+            interval = min(interval, max(scaled, 1))
         chain = Chain(detection, pose, zoom=zoom, flow_interval=interval, films_people=films_people)
         return with_shortcuts(chain, is_video and look_ahead)
 

@@ -97,7 +97,7 @@ def retarget_clip(source: Landmarks, clip: ClipJoints, absolute: bool = False) -
     has_legs = all(np.isfinite(find_bones(xy)[:, LEG_BONES]).any() for xy in (own_xy[None], fitted))
     if clip.is_own_scene and (not has_legs or _have_one_build(posed.own, posed.driver)):
         # Its joints already have the picture's proportions, and say more than their bones do.
-        xy, is_mirrored = complete_joints(fitted), False
+        xy, is_mirrored = complete_joints(fitted, own_xy), False
         scales = posed.driver.sizes / posed.own.sizes[0]
         scales = 1 + (scales - 1) * (np.abs(scales - 1) / SIZE_TOLERANCE - 1).clip(0, 1)
     elif absolute:

@@ -119,14 +119,19 @@ def turn_bones(own_xy: Array, xy: Array, fps: float, own_facing: float = 0.0) ->
     return Posed(joints + pelvis, own, driver, np.abs(widths).clip(max=1), is_mirrored)
 
 
-def complete_joints(xy: Array) -> Array:
-    """Return the joints of a clip, with those that it shows at other times filled in."""
+def complete_joints(xy: Array, rest: Array | None = None) -> Array:
+    """Return the joints of a clip, with those that it shows at other times filled in.
+
+    Bones that it never shows are those of the pose ``rest`` (15, 2), if that is given.
+    """
     joints = xy.copy()
     joints[:, NECK] = fill_gaps(xy[:, NECK])
     children = [(NECK, joint) for joint in (*SHOULDERS, *HIPS, HEAD_TOP, HEAD_CENTER)]
     for parent, child in [*children, *((part.start, part.end) for part in LIMB_PARTS)]:
-        guess = joints[:, parent] + fill_gaps(xy[:, child] - joints[:, parent])
-        joints[:, child] = np.where(np.isnan(xy[:, child]), guess, xy[:, child])
+        bones = fill_gaps(xy[:, child] - joints[:, parent])
+        if rest is not None:
+            bones = np.where(np.isnan(bones), rest[child] - rest[parent], bones)
+        joints[:, child] = np.where(np.isnan(xy[:, child]), joints[:, parent] + bones, xy[:, child])
     return joints
 
 

@@ -8,7 +8,7 @@ import numpy as np
 
 from components.data.tracking.motion.camera import estimate_homography
 from components.rendering.bodies.anatomy import ELBOWS, HEAD_CENTER, HIPS, KNEES, NECK, SHOULDERS
-from components.rendering.bodies.skeleton import fill_gaps, measure_sizes
+from components.rendering.bodies.skeleton import measure_sizes
 from registry.type_aliases import Array
 
 VIEW_SIDE = 160  # pixels along the longer side of the copies that are compared
@@ -78,7 +78,9 @@ def survey_scene(frames: Iterable[Array], xy: Array, picture: Array, own_xy: Arr
                 and np.nanmedian(looks) < MAX_LOOK_DIFFERENCE
             )
     if is_own_scene:
-        xy = xy - np.nan_to_num(fill_gaps(errors))
+        # Where a joint is not found again, what the network usually adds to it is the best guess.
+        usual = np.ma.median(np.ma.masked_invalid(errors), axis=0).filled(0)
+        xy = xy - np.where(np.isnan(errors), usual, errors)
     return Survey(np.reshape(steps, (-1, 2, 3)), is_own_scene, xy)
 
 

@@ -126,3 +126,9 @@ def test_a_walker_who_enters_late_still_travels():
 def test_a_handstand_rests_on_the_ground():
     [moved] = drive([SIDE - stand(arms=3.0)])
     assert moved[WRISTS, 1].max() == pytest.approx(OWN[ANKLES[0], 1], abs=3)
+
+
+def test_in_the_own_scene_a_limb_that_the_clip_never_shows_stays_as_it_is():
+    clip = np.array([stand()] * 3)
+    clip[:, [*ELBOWS, *WRISTS]] = np.nan
+    np.testing.assert_allclose(drive(clip, is_own_scene=True), [stand()] * 3, atol=0.01)
