@@ -200,7 +200,8 @@ def retarget_dance(
             f"--absolute needs the size of the frames, which '{dance.path}' lacks. Give its "
             "NAME_tracks.npz."
         )
-    width, height = (1, 1) if sizes is None else sizes[0].tolist()  # then it is not used
+    # A frame of unknown size is taken to be so large that nobody leaves it.
+    width, height = (2 * np.nanmax(np.abs(xy), axis=(0, 1)) if sizes is None else sizes[0]).tolist()
     clip = ClipJoints(xy, (width, height), dance.fps, camera, is_own_scene, reference_frame)
     return retarget_clip(pose, clip, absolute)
 

@@ -1,7 +1,7 @@
 """Turn the joints of a clip into poses of the person in a picture."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import numpy as np
 import torch
@@ -19,7 +19,7 @@ from components.rendering.bodies.anatomy import (
 from components.rendering.bodies.finding import PersonFinder
 from components.rendering.bodies.geometry import MIN_CONFIDENCE, is_shown
 from components.rendering.bodies.placing import place_as_driver, place_on_own_ground
-from components.rendering.bodies.retargeting import complete_joints, turn_bones
+from components.rendering.bodies.retargeting import complete_joints, lower_lost_arms, turn_bones
 from components.rendering.bodies.skeleton import (
     LEG_BONES,
     TRUNK_BONE,
@@ -88,6 +88,7 @@ def retarget_clip(source: Landmarks, clip: ClipJoints, absolute: bool = False) -
     """
     own_xy = to_known_pixels(source)[0]
     size = 2 * need(source, "extra.half_size")[0].cpu().double().numpy()
+    clip = replace(clip, xy=lower_lost_arms(clip.xy, clip.size[1], clip.fps))
     fitted = (clip.xy - np.divide(clip.size, 2)) * (size / clip.size).min() + size / 2
     facing = need(source, "extra.facing")[0].tolist()
     posed = turn_bones(

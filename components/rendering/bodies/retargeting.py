@@ -135,6 +135,20 @@ def complete_joints(xy: Array, rest: Array | None = None) -> Array:
     return joints
 
 
+def lower_lost_arms(xy: Array, height: float, fps: float) -> Array:
+    """Return the joints of a clip in which an arm that leaves through the bottom hangs down.
+
+    Filled in from the frames around, its hand would hover where it was last seen.
+    """
+    joints, (lengths, sizes) = xy.copy(), fit_skeleton(xy, fps)
+    for length, part in zip(lengths, LIMB_PARTS[ARM_BONES]):
+        hanging = joints[:, part.start] - np.outer(length * sizes, UP)
+        is_lost = np.isnan(xy[:, part.end, 0])
+        has_left = is_lost & (hanging[:, 1] > height) & ~is_lost.all()
+        joints[has_left, part.end] = hanging[has_left]
+    return joints
+
+
 def _cross(first: Array, second: Array) -> Array:
     return np.asarray(first[..., 0] * second[..., 1] - first[..., 1] * second[..., 0])
 

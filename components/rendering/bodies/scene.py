@@ -51,8 +51,8 @@ def survey_scene(frames: Iterable[Array], xy: Array, picture: Array, own_xy: Arr
     own_box, own_look = _draw_box(own, own_xy * own_factor), _describe(own, own_xy * own_factor)
     reach = MAX_JOINT_ERROR * measure_sizes(own_xy[None] * own_factor)[0]
     steps, last, is_own_scene = [], None, False
-    errors = np.full_like(xy, np.nan)
-    for frame, joints, error in zip(frames, xy, errors):
+    errors, is_still = np.full_like(xy, np.nan), np.zeros(xy.shape[:2], bool)
+    for frame, joints, error, still in zip(frames, xy, errors, is_still):
         view, factor = _shrink(frame)
         box = _draw_box(view, joints * factor)
         if last is not None:
@@ -63,6 +63,8 @@ def survey_scene(frames: Iterable[Array], xy: Array, picture: Array, own_xy: Arr
             continue
         fitted = cv2.resize(view, own.shape[1::-1])
         error[:] = _measure_errors(own, own_xy * own_factor, fitted, joints * factor) / factor
+        places = np.where(np.isnan(own_xy), joints * factor, own_xy * own_factor)
+        still[:] = ~(_measure_changes(own, fitted, places) > MAX_PATCH_DIFFERENCE)
         if not is_own_scene:
             is_free = ~(own_box | (cv2.resize(box.astype(np.uint8), own.shape[1::-1]) > 0))
             is_free |= is_free.mean() < MIN_BACKGROUND_SHARE  # then the person is the scene
@@ -81,6 +83,9 @@ def survey_scene(frames: Iterable[Array], xy: Array, picture: Array, own_xy: Arr
         # Where a joint is not found again, what the network usually adds to it is the best guess.
         usual = np.ma.median(np.ma.masked_invalid(errors), axis=0).filled(0)
         xy = xy - np.where(np.isnan(errors), usual, errors)
+        # A joint that only the picture or only the clip has does not move while its pixels stay.
+        xy[:, np.isnan(own_xy[:, 0]) & is_still.all(axis=0)] = np.nan
+        xy = np.where(np.isnan(xy) & is_still[..., None], own_xy * own_factor / factor, xy)
     return Survey(np.reshape(steps, (-1, 2, 3)), is_own_scene, xy)
 
 
@@ -104,6 +109,17 @@ def _measure_errors(own: Array, own_xy: Array, view: Array, xy: Array) -> Array:
     return errors
 
 
+def _measure_changes(own: Array, view: Array, xy: Array) -> Array:
+    """Return the grey levels (N,) by which two pictures differ around points; NaN if unknown."""
+    return _sample(cv2.blur(cv2.absdiff(own, view), (PATCH_SIDE,) * 2), xy).mean(axis=1)
+
+
+def _sample(view: Array, xy: Array) -> Array:
+    """Return the colours (N, 3) at points (N, 2); NaN where these are unknown."""
+    x, y = np.nan_to_num(xy).clip(0, np.subtract(view.shape[1::-1], 1)).astype(int).T
+    return np.where(np.isfinite(xy[:, :1]), view[y, x], np.nan)
+
+
 def _shrink(image: Array) -> tuple[Array, float]:
     factor = VIEW_SIDE / max(image.shape[:2])
     size = [max(round(factor * side), 1) for side in image.shape[1::-1]]
@@ -125,8 +141,7 @@ def _draw_box(view: Array, xy: Array) -> Array:
 def _describe(view: Array, xy: Array) -> Array:
     """Return the colours (N, 3) in the middle of some groups of joints; NaN if one is unknown."""
     points = np.array([xy[group].mean(axis=0) for group in LOOK_JOINTS])
-    x, y = np.nan_to_num(points).clip(0, np.subtract(view.shape[1::-1], 1)).astype(int).T
-    return np.where(np.isfinite(points[:, :1]), cv2.blur(view, (3, 3))[y, x], np.nan)
+    return _sample(cv2.blur(view, (3, 3)), points)
 
 
 def _follow_background(before: Array, box: Array, view: Array, factor: float) -> Array:

@@ -48,6 +48,13 @@ def test_the_errors_of_joints_do_not_move_a_person_who_keeps_still():
     )
 
 
+def test_a_joint_that_only_one_side_has_stays_with_its_pixels():
+    picture, own, found = draw(stand(), make_wall(0)), stand(), np.array([stand()] * 2)
+    own[WRISTS[0]] = found[:, WRISTS[1]] = np.nan
+    xy = survey_scene([picture] * 2, found, picture, own).xy
+    np.testing.assert_allclose(xy, [own] * 2, atol=0.3)
+
+
 def test_the_camera_is_followed_by_the_background():
     frames = [draw(stand(), np.roll(make_wall(0), 6 * t, axis=1)) for t in range(3)]
     camera = survey_scene(frames, np.array([stand()] * 3), frames[0], stand()).camera
