@@ -233,7 +233,8 @@ class Articulated(RenderingPipeline):
         """Return a function that draws whole pictures in poses, and warns once of each limit.
 
         ``source_pose`` is what `find_subject` has found in these pictures, at any size. A fourth
-        channel is the pictures' opacity, whose new state is the outputs' ``extra.opacity``.
+        channel is the pictures' opacity, and gives the outputs' ``extra`` a ``render_opacity``
+        and a ``background_opacity``.
 
         Shapes:
             (B, 3 or 4, H, W) -> function from Landmarks of B poses, or any number if B = 1, to
@@ -270,7 +271,11 @@ class Articulated(RenderingPipeline):
         paint_opacity = Painter(self, opacity.expand(-1, 3, -1, -1), pose, parts)
 
         def paint_both(new_pose: Landmarks) -> Outputs:
-            moved = need(paint_opacity(new_pose), "render")[:, :1]
-            return replace(paint(new_pose), extra={"opacity": moved})
+            moved = paint_opacity(new_pose)
+            extra = {
+                "render_opacity": need(moved, "render")[:, :1],
+                "background_opacity": need(moved, "layers.background")[:, :1],
+            }
+            return replace(paint(new_pose), extra=extra)
 
         return paint_both

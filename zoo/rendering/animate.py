@@ -14,7 +14,7 @@ import numpy as np
 from components.data.media.image_stack import is_path
 from components.data.media.recording import Recording
 from components.data.media.resize import Crop, fit_image
-from components.data.media.transparency import Colour, put_on_white
+from components.data.media.transparency import Colour
 from components.pipelines.articulated import Articulated
 from components.pipelines.heads import Heads
 from components.pipelines.portrait import Portrait
@@ -26,7 +26,7 @@ from registry.contract import Outputs
 from registry.errors import ConfigError
 from registry.limits import MAX_BATCH_SIZE, refuse_above
 from registry.protocols import Renders
-from registry.runtime.precision import EXACT, choose_precision
+from registry.runtime.precision import choose_precision
 from registry.runtime.progress import track_progress
 from registry.type_aliases import PathLike
 from zoo.catalog.abilities import advise_models
@@ -34,19 +34,17 @@ from zoo.inference.crops.cropping import Cropping
 from zoo.inference.inputs import Source
 from zoo.models.model import Model
 from zoo.models.suitability import warn_if_unusual
+from zoo.rendering.animation_frames import AnimationResult, compose_frames, deliver
 from zoo.rendering.canvas import CUTOUT, Canvas, Drawing, check_layer, load_for_drawing, to_crop
 from zoo.rendering.clip_files import (
     ANIMATION,
     check_paths,
-    find_sound,
-    find_uneven_times,
     iter_same_size,
     keeps_transparency,
     list_paths,
     open_clip,
-    write_clip,
 )
-from zoo.rendering.display_aspect import Image, resize, scale_to_height
+from zoo.rendering.display_aspect import Image
 from zoo.rendering.faces import DEFAULT_FACE_MODEL, FacePair, expects_face_crops
 from zoo.rendering.people import Dance, is_stored, iter_drawn, retarget_dance
 from zoo.rendering.reference_frames import check_length, find_reference_head, nearest_frame
@@ -56,20 +54,6 @@ from zoo.results.tracks import Tracks
 
 SEARCH_STEP = 4  # frames between two searches for the subject, before anything is drawn
 MAX_BATCH_PIXELS = 2**19  # that are rendered at a time; more only fill the memory
-
-
-@dataclass(frozen=True, slots=True)
-class AnimationResult:
-    """What :func:`animate` wrote."""
-
-    out: Path
-    frames: int
-    stated: int  # frames that the driving video declares; more than ``frames`` if it is damaged
-    best_frame: int | None  # index of the driving frame closest to the source, if requested
-    reference_frame: int | None = None  # to which the motion is relative; None if it is absolute
-    lost_frames: int | None = None  # in which the face was not followed; None unless a portrait
-    limited_frames: int | None = None  # in which a portrait's head was held back
-    precision: str = EXACT  # the lowest in which a network of the model has computed
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,6 +110,7 @@ def animate(
         best_frame: move relative to the driving frame whose pose is closest to the source's.
         side_by_side: show source, driving frame and result next to each other.
         adapt_scale: scale the motion by the spread of the source's landmarks over the video's.
+            A person's motion always has that scale.
         batch_size: frames in memory at a time.
         crop: follow the video's subject, as ``prepare video`` does, and find the subject of
             the image. If the model has layers, the subject also travels through the image. For a
@@ -181,7 +166,7 @@ def animate(
             raise ConfigError(f"{ref} draws bodies, and needs no --face-model. Leave it out.")
         check_layer(layer, renders.layer_names)
         drawing = Drawing(model, ref, box)
-        canvas = drawing.keep_transparent(drawing.canvas(still.read(0)), source)
+        canvas = drawing.keep_transparent(drawing.canvas(still.read(0)), still)
         pose = drawing.find_subject(canvas.region, f"'{still.path}'")
         chosen = None if driving_box is None else to_crop(driving_box, "--driving-box")
         dance = Dance.read(model, driving, whole, chosen, finder=finder, subject=subject)
@@ -191,9 +176,9 @@ def animate(
         shown = dance.iter_frames() if side_by_side else itertools.repeat(canvas.picture)
         triples = ((frame, *each) for frame, each in zip(shown, drawn))
         rows = track_progress(triples, len(poses.xy), str(out or "drawing"))
-        images = _iter_frames(canvas, None, rows, layer, None, whole if side_by_side else None)
+        images = compose_frames(canvas, None, rows, layer, None, whole if side_by_side else None)
         paths = [*paths, dance.clip.path] if dance.clip and paths else paths
-        return _deliver(images, dance.clip, dance.fps, out, paths, precision, reference_frame)
+        return deliver(images, dance.clip, dance.fps, out, paths, precision, reference_frame)
     if is_stored(driving):
         raise ConfigError(f"stored poses drive only a model of people, and {ref} needs the clip.")
     picture, video = still.read(0), open_clip(driving, whole.background, "driving")
@@ -296,36 +281,12 @@ def animate(
     )
     beside = whole if side_by_side else None
     outputs = track_progress(outputs, video.expected_length, str(out or "drawing"))
-    frames = _iter_frames(inputs.canvas, inputs.windows, outputs, layer, start, beside)
+    frames = compose_frames(inputs.canvas, inputs.windows, outputs, layer, start, beside)
     best = start if best_frame else None
-    result = _deliver(frames, video, video.fps, out, paths, precision, start, best)
+    result = deliver(frames, video, video.fps, out, paths, precision, start, best)
     if isinstance(result, AnimationResult):  # the problems are counted while it is drawn
         return replace(result, lost_frames=problems.get(LOST), limited_frames=problems.get(LIMITED))
     return result
-
-
-def _deliver(
-    frames: Iterable[Image],
-    video: Recording | None,
-    fps: float,
-    out: PathLike | None,
-    inputs: Sequence[Path],
-    precision: str,
-    reference_frame: int | None,
-    best_frame: int | None = None,
-) -> Render | AnimationResult:
-    """Return the frames of a result, or write them, with the timing of the driving video."""
-    times = find_uneven_times(video) if video else None
-    if out is None:
-        return Render.of_frames(frames, fps, times, reference_frame=reference_frame)
-    counter, sound = itertools.count(), find_sound(video) if video else None
-    counted = (frame for frame, _ in zip(frames, counter))
-    write_clip(Path(out), counted, fps, sound, times, inputs=inputs)
-    count = next(counter)
-    stated = count + (video.num_unreadable if video else 0)
-    return AnimationResult(
-        Path(out), count, stated, best_frame, reference_frame, precision=precision
-    )
 
 
 def _limit_batch(batch_size: int, *images: Image | None) -> int:
@@ -364,27 +325,6 @@ def _check_has_subject(drawing: Drawing, inputs: _Inputs, path: Path) -> None:
     raise errors[0]
 
 
-def _iter_frames(
-    canvas: Canvas,
-    windows: SubjectWindows | None,
-    outputs: Iterable[tuple[Image, Outputs, int]],
-    layer: str,
-    reference_frame: int | None,
-    beside: Drawing | None,
-) -> Iterator[Image]:
-    """Yield the frames of the result; ``beside`` shows the inputs next to each."""
-    first = None
-    for number, (frame, batch, row) in enumerate(outputs):
-        centre = windows.destination(number, canvas, reference_frame) if windows else None
-        render = canvas.compose(batch, row, layer, centre)
-        if beside is None:
-            yield resize(render, canvas.size)
-        else:
-            shown = beside.canvas(frame)
-            first = first or shown
-            yield _side_by_side(canvas, first, shown.picture, put_on_white(render))
-
-
 def _iter_crops(model: Any, video: Recording, window: Crop) -> Iterator[tuple[Image, Image]]:
     """Yield a window of each driving frame, and what the model sees of it."""
     for frame in iter_same_size(video):
@@ -404,15 +344,6 @@ def _iter_seen(
             yield frame, drawing.preprocess.fitted(frame)[0]
         else:
             yield frame, windows.cut(number, frame, drawing.preprocess.image_size)
-
-
-def _side_by_side(source: Canvas, first: Canvas, driving: Image, render: Image) -> Image:
-    """Return a row of three pictures; each driving frame takes the place of the first one."""
-    size, driving_size = (
-        scale_to_height(each.size, source.row_height(first)) for each in (source, first)
-    )
-    panels = (source.picture, size), (driving, driving_size), (render, size)
-    return np.hstack([resize(*panel) for panel in panels])
 
 
 def iter_outputs(

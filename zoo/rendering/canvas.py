@@ -19,7 +19,7 @@ from torch.nn.functional import interpolate
 
 from components.data.media.recording import Recording
 from components.data.media.resize import Crop, check_crop, fit_image, overlap_slices
-from components.data.media.transparency import Colour, read_opacity, take_off_white
+from components.data.media.transparency import Colour, take_off_white
 from components.data.tracking.motion.windows import window_around
 from components.pipelines.articulated import Articulated
 from components.pipelines.head_forecast import HeadForecast
@@ -37,6 +37,7 @@ from zoo.models.load import as_model
 from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
 from zoo.models.suitability import warn_if_stretched, warn_if_transparent, warn_if_unusual
+from zoo.rendering.clip_files import read_opacity
 from zoo.rendering.display_aspect import Image, display_size, resize
 
 LAYERS = ("mask", "foreground", "background")
@@ -100,10 +101,10 @@ class Drawing:
             return Canvas(picture, preprocess.window(size), preprocess.border)
         return SquareCanvas(*preprocess.fitted(picture))
 
-    def keep_transparent(self, canvas: Canvas, source: Any) -> Canvas:
-        """Give a canvas the opacity of the image that it was made from, if the model draws that."""
+    def keep_transparent(self, canvas: Canvas, clip: Recording, t: int = 0) -> Canvas:
+        """Give a canvas the opacity of the frame that it was made from, if the model draws that."""
         if isinstance(self._model, Articulated) and self.background == WHITE:
-            canvas.opacity = read_opacity(source, canvas.picture)
+            canvas.opacity = read_opacity(clip, t, canvas.picture)
         return canvas
 
     def find_subject(self, region: Image, where: str) -> Landmarks:
@@ -307,15 +308,15 @@ class Canvas:
             outputs: with ``render``, and ``layers`` if the model has them.
             row: which of the batch.
             layer: ``render``, ``background``, or, on black, ``mask`` or ``foreground``. With
-                ``subject``, the picture is RGBA, and so is the render of a transparent one.
+                ``subject``, it is RGBA, as are the render and the background of a transparent one.
             centre: (x, y) in pixels to which the window's foreground moves. Without layers there is
                 nothing to put behind the subject, and it stays in its place.
         """
-        if layer == "render" and self.opacity is not None and "opacity" in outputs.extra:
+        if self.opacity is not None and (name := f"{layer}_opacity") in outputs.extra:
             alpha = self.opacity.copy()
             outer, inner = overlap_slices(self.window, alpha)
-            alpha[outer] = _to_frame(outputs.extra["opacity"][row])[inner]
-            return take_off_white(self.paste(need(outputs, "render")[row]), alpha)
+            alpha[outer] = _to_frame(outputs.extra[name][row])[inner]
+            return take_off_white(self.paste(select_layer(outputs, layer)[row]), alpha)
         is_moved = centre is not None and outputs.layers is not None
         has_mask = has_field(outputs, "layers.mask")
         if layer == "render" and not (is_moved or (has_mask and self.backdrop is not None)):

@@ -1,6 +1,7 @@
 """Open the clips that the drawing commands read, and write those that they draw."""
 
 from collections.abc import Iterable, Iterator, Sequence
+from copy import copy
 from itertools import chain, islice
 from pathlib import Path
 from typing import Any
@@ -60,6 +61,17 @@ def iter_same_size(clip: Recording) -> Iterator[Image]:
     for frame in clip.iter_readable():
         size = size or (frame.shape[1], frame.shape[0])
         yield frame if frame.shape[1::-1] == size else resize(frame, size)
+
+
+def read_opacity(clip: Recording, t: int, on_white: Image) -> Image | None:
+    """Return the opacity (H, W) uint8 of a frame that was read on white; None if it is opaque."""
+    if clip.reader is not None:  # a video is read with the colours that it stores
+        return None
+    # What shows through tells it, whichever way the image was given.
+    on_black = copy(clip)
+    on_black.background = (0, 0, 0)
+    through = cv2.subtract(on_white, on_black.read(t))[..., 1]
+    return ~through if through.any() else None
 
 
 def find_uneven_times(clip: Recording) -> NDArray[np.float64] | None:

@@ -81,12 +81,10 @@ class Editor:
         self._subject = subject
         self._windows: dict[Path, SubjectWindows] = {}
         background = self._drawing.background
-        inputs = list(inputs)
         clips = [open_clip(each, background, f"image {n}") for n, each in enumerate(inputs)]
         if not clips:
             raise ValueError("there are no images. Give at least one.")
         self._clips = {clip.path: clip for clip in clips}
-        self._sources = {clip.path: source for clip, source in zip(clips, inputs)}
         fitted = chain.from_iterable(self._iter_fitted(clip.path) for clip in clips)
         self.frames, self.affines, self.origins = zip(*islice(fitted, MAX_EDITED_FRAMES))
         self.canvas = lru_cache(maxsize=8)(self._open_canvas)
@@ -152,7 +150,7 @@ class Editor:
         if path in self._windows:
             return self._drawing.narrow(self._windows[path].canvas(position, read()))
         canvas = self._drawing.reopen((self.frames[number], self.affines[number]), read)
-        return self._drawing.keep_transparent(canvas, self._sources[path])
+        return self._drawing.keep_transparent(canvas, self._clips[path], position)
 
     @torch.no_grad()
     def draw(

@@ -66,8 +66,10 @@ def draw_panels(
 
     picture, scale = show(canvas.picture), np.divide(size, view[2:])
     pixels = (to_pixels(xy, fit_affine((0, 0), crop=canvas.window)) + 0.5 - view[:2]) * scale - 0.5
-    drawn = {layer: show(canvas.compose(outputs, layer=layer)) for layer in layers}
-    drawn["render"] = show(put_on_white(canvas.compose(outputs, layer="render")))
+    drawn = {
+        layer: show(put_on_white(canvas.compose(outputs, layer=layer)))
+        for layer in (*layers, "render")
+    }
     ground = drawn["render"] if on_render else picture
     panels = {"input": picture, "landmarks": draw_landmarks(ground, pixels, edges)}
     corner, sides = np.subtract(seen[:2], view[:2]) * scale, scale * seen[2:]

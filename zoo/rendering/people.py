@@ -57,11 +57,13 @@ class Dance:
         path: the clip or the stored result, for messages.
         tracks: the people in it.
         clip: None if only the joints are at hand.
+        is_given: whether the user has given the joints, and may have corrected them.
     """
 
     path: Path
     tracks: Tracks
     clip: Recording | None
+    is_given: bool = True
 
     @classmethod
     def read(
@@ -74,7 +76,7 @@ class Dance:
             regions = box and _to_regions(box, clip.size_of(0))
             predictor = make_predictor(model, None, fps=fps, regions=regions, **options)
             tracks = find_tracks(predictor, open_input(predictor, clip)[0])
-            return cls(clip.path, tracks, open_clip(driving, drawing.background, "driving"))
+            return cls(clip.path, tracks, open_clip(driving, drawing.background, "driving"), False)
         if any(options.values()):
             raise ValueError(
                 "stored poses need no --finder or --subject. Choose with --driving-box."
@@ -193,7 +195,9 @@ def retarget_dance(
     _warn_of_gaps(xy, own_xy := to_known_pixels(pose)[0])
     camera, is_own_scene = None, False
     if dance.clip is not None:
-        camera, is_own_scene, xy = survey_scene(dance.iter_frames(), xy, canvas.region, own_xy)
+        camera, is_own_scene, xy = survey_scene(
+            dance.iter_frames(), xy, canvas.region, own_xy, dance.is_given
+        )
     sizes = dance.tracks.sizes
     if absolute and sizes is None:
         raise ValueError(

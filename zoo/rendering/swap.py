@@ -57,7 +57,8 @@ def swap(
         subject: as for :func:`zoo.predict`; it implies ``crop``.
 
     Returns:
-        The grid ((N + 1) H, (N + 1) W, 3) of N pictures. ``about["pictures"]`` is N.
+        The grid ((N + 1) H, (N + 1) W, 3) of N pictures, with a fourth channel if one of them stays
+        transparent. ``about["pictures"]`` is N.
 
     Raises:
         ZooError, ConfigError: the model does not exist or does not draw, or the grid is too large.

@@ -8,7 +8,7 @@ import cv2
 import numpy as np
 from PIL import Image, ImageOps
 
-from components.data.media.files import is_image, is_video
+from components.data.media.files import is_video
 from components.data.media.images import (
     PILLOW_ERRORS,
     Pixels,
@@ -52,8 +52,8 @@ def blend(rgba: Pixels, background: Colour) -> Pixels:
 
 
 def put_on_white(image: Pixels) -> Pixels:
-    """Return an image (H, W, 3 or 4) uint8 as (H, W, 3)."""
-    return blend(image, WHITE) if image.shape[2] == 4 else image
+    """Return an image (H, W, 4) uint8 as (H, W, 3), and any other as it is."""
+    return blend(image, WHITE) if image.shape[2:] == (4,) else image
 
 
 def take_off_white(image: Pixels, opacity: Pixels) -> Pixels:
@@ -62,19 +62,6 @@ def take_off_white(image: Pixels, opacity: Pixels) -> Pixels:
     on_black = cv2.subtract(image, cv2.merge([OPAQUE - opacity] * 3))
     premultiplied = np.dstack((on_black, opacity)).tobytes()
     return np.array(Image.frombytes("RGBa", opacity.shape[::-1], premultiplied).convert("RGBA"))
-
-
-def read_opacity(source: object, picture: Pixels) -> Pixels | None:
-    """Return the opacity (H, W) of the file, PIL image or array that a picture was read from.
-
-    It is None if that is opaque, or is no single image.
-    """
-    if isinstance(source, np.ndarray) and source.dtype == np.uint8 and source.shape[2:] == (4,):
-        source = Image.fromarray(source)
-    rgba = to_rgba(source) if isinstance(source, Image.Image) else None
-    if isinstance(source, (str, Path)) and is_image(Path(source)):
-        rgba = read_rgba(source)
-    return None if rgba is None or rgba.shape[:2] != picture.shape[:2] else rgba[..., 3].copy()
 
 
 def read_on(

@@ -53,6 +53,7 @@ class ClipJoints:
         camera: (T - 1, 2, 3), where the background of each frame lies in the next; None if still.
         is_own_scene: the picture that it drives shows the same place, and a person of that look.
         home_frame: in which that picture's person stands in their own place; None for any.
+        is_mirrored: whether that person is drawn mirrored; None to decide it by these joints.
     """
 
     xy: Array
@@ -61,6 +62,7 @@ class ClipJoints:
     camera: Array | None = None
     is_own_scene: bool = False
     home_frame: int | None = None
+    is_mirrored: bool | None = None
 
     @classmethod
     def of_poses(cls, poses: Landmarks) -> ClipJoints:
@@ -91,9 +93,8 @@ def retarget_clip(source: Landmarks, clip: ClipJoints, absolute: bool = False) -
     clip = replace(clip, xy=lower_lost_arms(clip.xy, clip.size[1], clip.fps))
     fitted = (clip.xy - np.divide(clip.size, 2)) * (size / clip.size).min() + size / 2
     facing = need(source, "extra.facing")[0].tolist()
-    posed = turn_bones(
-        own_xy, fitted if absolute or clip.is_own_scene else clip.xy, clip.fps, facing[0]
-    )
+    theirs = fitted if absolute or clip.is_own_scene else clip.xy
+    posed = turn_bones(own_xy, theirs, clip.fps, facing[0], clip.is_mirrored)
     is_mirrored, scales = posed.is_mirrored, np.ones(len(clip.xy))
     has_legs = all(np.isfinite(find_bones(xy)[:, LEG_BONES]).any() for xy in (own_xy[None], fitted))
     if clip.is_own_scene and (not has_legs or _have_one_build(posed.own, posed.driver)):
@@ -105,7 +106,7 @@ def retarget_clip(source: Landmarks, clip: ClipJoints, absolute: bool = False) -
         xy, scales = place_as_driver(posed, fitted)
     else:
         timing = clip.fps, clip.camera, clip.home_frame
-        xy = place_on_own_ground(posed, own_xy, clip.xy, *timing, size[0])
+        xy, scales[:] = place_on_own_ground(posed, own_xy, clip.xy, *timing, size[0])
 
     like = source.xy
     is_known = like.new_tensor(np.isfinite(xy[..., 0])) > 0
@@ -156,6 +157,7 @@ class ClipDriver:
         self._finder, self._source_pose, self._absolute = finder, source_pose, absolute
         self._last: Landmarks | None = None
         self._drawn: Tensor | None = None  # the neck of the last pose
+        self._is_mirrored: bool | None = None  # as in the first frames that show somebody
         self._xy = np.empty((0, len(JOINTS), 2))
 
     @torch.no_grad()
@@ -168,11 +170,15 @@ class ClipDriver:
         if np.isnan(xy[:, NECK]).any():
             warn(LOST, stacklevel=3)
         self._xy = np.concatenate((self._xy[-MAX_REMEMBERED_FRAMES:], xy))
-        clip = ClipJoints(self._xy, (frames.shape[3], frames.shape[2]))
+        clip = ClipJoints(
+            self._xy, (frames.shape[3], frames.shape[2]), is_mirrored=self._is_mirrored
+        )
         if np.isnan(self._xy).all():  # the picture stays as it is
             own = ClipJoints.of_poses(self._source_pose)
             clip = ClipJoints(own.xy.repeat(len(frames), axis=0), own.size, is_own_scene=True)
         poses = retarget_clip(self._source_pose, clip, self._absolute)
+        if not clip.is_own_scene:
+            self._is_mirrored = bool(poses.extra["mirrored"][0])
         if self._drawn is not None and not self._absolute:  # no jump between two batches
             poses.xy[..., 0] += (self._drawn - poses.xy[-len(frames) - 1, NECK])[0]
         self._drawn = poses.xy[-1, NECK]

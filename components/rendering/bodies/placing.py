@@ -9,7 +9,7 @@ Legend: T frames. Joints (T, 15, 2) are in pixels, and NaN where they are unknow
 import numpy as np
 from scipy.ndimage import gaussian_filter1d, grey_closing, maximum_filter1d
 
-from components.rendering.bodies.anatomy import ANKLES, HIPS, KNEES, NECK, SHOULDERS
+from components.rendering.bodies.anatomy import ANKLES, HEAD_TOP, HIPS, KNEES, NECK, SHOULDERS
 from components.rendering.bodies.retargeting import Posed, complete_joints
 from components.rendering.bodies.skeleton import LEG_BONES
 from registry.type_aliases import Array
@@ -23,6 +23,9 @@ MAX_SPEED = 15.0  # metres per second; anything faster is a cut
 MIN_JUMP = 0.06  # metres
 BODY_MARGIN = 0.15  # metres around the joints
 BODY_JOINTS = [NECK, *SHOULDERS, *HIPS, *KNEES, *ANKLES]
+HEAD_MARGIN = 0.03  # metres above the head
+UPPER_JOINTS = [HEAD_TOP, NECK]
+MIN_SCALE = 0.85  # whoever needs less did not stand in the picture
 TRAVEL_SHARES = np.linspace(1, 0, 21)
 
 
@@ -34,10 +37,11 @@ def place_on_own_ground(
     camera: Array | None,
     home_frame: int | None,
     width: float,
-) -> Array:
-    """Return the joints (T, 15, 2) around the person's own place.
+) -> tuple[Array, float]:
+    """Return the joints (T, 15, 2) around the person's own place, and their scale.
 
-    They travel as far as the driver does, or as far as the picture has room.
+    They travel and jump as far as the driver does, or as far as the picture has room. The scale is
+    1, unless somebody who straightens up would lose their head beyond the picture.
 
     Args:
         posed: from ``turn_bones``.
@@ -48,17 +52,29 @@ def place_on_own_ground(
     """
     feet = posed.xy[:, ANKLES]
     if not _has_feet(xy) or np.isnan(own_xy[ANKLES]).any() or np.isnan(feet).any():
-        return posed.xy  # its hips stay
+        return posed.xy, 1.0  # its hips stay
     travel, lift = _measure_path(complete_joints(xy), posed.driver.sizes, fps, camera)
     # Steps are as long as the legs that take them.
     legs = [each.lengths[LEG_BONES].sum() for each in (posed.own, posed.driver)]
     pixels = posed.own.sizes[0] * legs[0] / legs[1]
-    shifts = _find_support(own_xy[None]) - _find_support(posed.xy)
-    shifts[:, 1] -= pixels * lift
-    standing = posed.xy + _steady(shifts, fps)[:, None]
+    support = _find_support(own_xy[None])
+    standing = posed.xy + _steady(support - _find_support(posed.xy), fps)[:, None]
+    ceiling = min(HEAD_MARGIN * posed.own.sizes[0], np.nanmin(own_xy[UPPER_JOINTS, 1]))
+    tops = np.nanmin(standing[:, UPPER_JOINTS, 1], axis=1)
+    heights = support[0, 1] - (ceiling, tops.min())
+    scale = max(heights[0] / heights[1], MIN_SCALE) if tops.min() < ceiling < support[0, 1] else 1.0
+    standing, tops = (
+        support + scale * (standing - support),
+        tops + (1 - scale) * (support[0, 1] - tops),
+    )
+    jumps = _steady(pixels * lift, fps)
+    room = ((tops - ceiling).clip(0) / jumps.clip(1e-6))[jumps > 1].min(initial=1)
+    standing[..., 1] -= room * jumps[:, None]
     margin = BODY_MARGIN * posed.own.sizes[0]
-    path = _fit_into_room(pixels * _steady(travel, fps), standing, margin, width, home_frame)
-    return np.asarray(standing + np.outer(path, (1, 0))[:, None])
+    path = _fit_into_room(
+        scale * pixels * _steady(travel, fps), standing, margin, width, home_frame
+    )
+    return np.asarray(standing + np.outer(path, (1, 0))[:, None]), float(scale)
 
 
 def place_as_driver(posed: Posed, xy: Array) -> tuple[Array, Array]:

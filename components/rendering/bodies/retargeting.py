@@ -68,7 +68,9 @@ class Posed(NamedTuple):
     is_mirrored: bool
 
 
-def turn_bones(own_xy: Array, xy: Array, fps: float, own_facing: float = 0.0) -> Posed:
+def turn_bones(
+    own_xy: Array, xy: Array, fps: float, own_facing: float = 0.0, is_mirrored: bool | None = None
+) -> Posed:
     """Return a person in each pose of a clip.
 
     Args:
@@ -76,6 +78,7 @@ def turn_bones(own_xy: Array, xy: Array, fps: float, own_facing: float = 0.0) ->
         xy: the joints of the clip.
         fps: its frames per second.
         own_facing: how much the picture's person faces to the right, from -1 to 1.
+        is_mirrored: see `Posed`; with None, it follows from the way that the driver faces.
     """
     own, driver = fit_skeleton(own_xy[None], fps), fit_skeleton(xy, fps)
     size, own_bones = float(own.sizes[0]), find_bones(own_xy[None])[0]
@@ -83,11 +86,11 @@ def turn_bones(own_xy: Array, xy: Array, fps: float, own_facing: float = 0.0) ->
     bones = fill_gaps(find_bones(xy) / (driver.sizes[:, None] * driver.lengths)[..., None])
     widths = _measure_widths(bones)
     own_width = _measure_widths(own_bones[None] / (size * SHOULDER_WIDTH))[0]
-    is_mirrored = False
     if abs(own_width) > SIDE_VIEW:
         bones = _match_sides(bones, widths * np.sign(own_width), fps)
-    elif np.median(np.abs(widths)) < SIDE_VIEW and abs(own_facing) > MIN_SIDE_FACING:
-        is_mirrored = bool(_measure_heading(bones) * np.sign(own_facing) < -MIN_KNEE_BEND)
+    elif is_mirrored is None and abs(own_facing) > MIN_SIDE_FACING:
+        is_opposed = _measure_heading(bones) * np.sign(own_facing) < -MIN_KNEE_BEND
+        is_mirrored = bool(is_opposed and np.median(np.abs(widths)) < SIDE_VIEW)
 
     pelvis = own_xy[HIPS].mean(axis=0)
     has_hips = np.isfinite(pelvis).all()
@@ -116,7 +119,7 @@ def turn_bones(own_xy: Array, xy: Array, fps: float, own_facing: float = 0.0) ->
     limbs = np.where(np.isnan(limbs), resting, limbs)
     for index, part in enumerate(LIMB_PARTS):
         joints[:, part.end] = joints[:, part.start] + limbs[:, index]
-    return Posed(joints + pelvis, own, driver, np.abs(widths).clip(max=1), is_mirrored)
+    return Posed(joints + pelvis, own, driver, np.abs(widths).clip(max=1), bool(is_mirrored))
 
 
 def complete_joints(xy: Array, rest: Array | None = None) -> Array:

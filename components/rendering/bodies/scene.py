@@ -9,6 +9,7 @@ import numpy as np
 from components.data.tracking.motion.camera import estimate_homography
 from components.rendering.bodies.anatomy import ELBOWS, HEAD_CENTER, HIPS, KNEES, NECK, SHOULDERS
 from components.rendering.bodies.skeleton import measure_sizes
+from components.rendering.bodies.standing import StillLegs
 from registry.type_aliases import Array
 
 VIEW_SIDE = 160  # pixels along the longer side of the copies that are compared
@@ -30,8 +31,8 @@ class Survey(NamedTuple):
     Attributes:
         camera: (T - 1, 2, 3), the affine map of the background from each frame to the next.
         is_own_scene: whether the picture shows the clip's own place and person.
-        xy: (T, 15, 2), the clip's joints. In its own scene, they are the picture's wherever these
-            are found again, since a network's two errors would move a person who keeps still.
+        xy: (T, 15, 2), the clip's joints, without the errors that would move a person who keeps
+            still. In the own scene, they are the picture's wherever these are found again.
     """
 
     camera: Array
@@ -39,21 +40,25 @@ class Survey(NamedTuple):
     xy: Array
 
 
-def survey_scene(frames: Iterable[Array], xy: Array, picture: Array, own_xy: Array) -> Survey:
+def survey_scene(
+    frames: Iterable[Array], xy: Array, picture: Array, own_xy: Array, is_given: bool = False
+) -> Survey:
     """Return the camera's motion, and whether a picture shows the clip's own place and person.
 
     Args:
         frames: (H, W, 3) uint8 RGB, of one size. Only small copies of two are kept at a time.
         xy: (T, 15, 2), the person's joints in their pixels; NaN where they are unknown.
         picture, own_xy: the picture, and the joints (15, 2) in its pixels.
+        is_given: a user may have placed the clip's joints, so they are returned as they are.
     """
     own, own_factor = _shrink(picture)
     own_box, own_look = _draw_box(own, own_xy * own_factor), _describe(own, own_xy * own_factor)
     reach = MAX_JOINT_ERROR * measure_sizes(own_xy[None] * own_factor)[0]
-    steps, last, is_own_scene = [], None, False
+    steps, last, is_own_scene, legs = [], None, False, StillLegs()
     errors, is_still = np.full_like(xy, np.nan), np.zeros(xy.shape[:2], bool)
     for frame, joints, error, still in zip(frames, xy, errors, is_still):
         view, factor = _shrink(frame)
+        legs.add(view, joints * factor)
         box = _draw_box(view, joints * factor)
         if last is not None:
             steps.append(_follow_background(*last, view, factor))
@@ -79,13 +84,15 @@ def survey_scene(frames: Iterable[Array], xy: Array, picture: Array, own_xy: Arr
                 and np.isfinite(looks).any()
                 and np.nanmedian(looks) < MAX_LOOK_DIFFERENCE
             )
-    if is_own_scene:
+    if is_own_scene and not is_given:
         # Where a joint is not found again, what the network usually adds to it is the best guess.
         usual = np.ma.median(np.ma.masked_invalid(errors), axis=0).filled(0)
         xy = xy - np.where(np.isnan(errors), usual, errors)
         # A joint that only the picture or only the clip has does not move while its pixels stay.
         xy[:, np.isnan(own_xy[:, 0]) & is_still.all(axis=0)] = np.nan
         xy = np.where(np.isnan(xy) & is_still[..., None], own_xy * own_factor / factor, xy)
+    elif not is_given:
+        xy = legs.hold(xy)
     return Survey(np.reshape(steps, (-1, 2, 3)), is_own_scene, xy)
 
 

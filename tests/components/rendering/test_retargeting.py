@@ -143,3 +143,35 @@ def test_a_lost_hand_hangs_down_only_if_it_can_have_left_the_frame(below_elbows,
     sideways = np.abs(xy[:, WRISTS, 0] - xy[:, ELBOWS, 0])
     np.testing.assert_allclose(sideways[2], 0 if hangs else sideways[0], atol=0.5)
     assert sideways[0].min() > 10
+
+
+def test_a_person_is_not_mirrored_between_two_batches():
+    side_view = walk()
+    side_view[..., 0] = side_view[:, [NECK], 0]
+    side_view[:, KNEES, 0] += 12  # they bend to the right
+    clip = np.concatenate((side_view[:10], *[side_view * (-1, 1) + (SIDE, 0)] * 2))
+    own = make_pose(side_view[0])
+    own.extra["facing"][0] = torch.tensor([1.0, 0.0])
+
+    class Finder:
+        def follow(self, frame, last):
+            return make_pose(clip[int(frame[0, 0, 0, 0])])
+
+    frames = torch.arange(float(len(clip)))[:, None, None, None].expand(-1, 3, SIDE, SIDE)
+    drive_on = ClipDriver(Finder(), own, absolute=False)
+    flags = {bool(drive_on(batch).extra["mirrored"][0]) for batch in frames.split(10)}
+    halves = (ClipJoints(each, (SIDE, SIDE)) for each in (clip[:10], clip))
+    assert len({bool(retarget_clip(own, each).extra["mirrored"][0]) for each in halves}) == 2
+    assert len(flags) == 1
+
+
+def test_a_head_stays_in_the_picture_when_the_person_straightens_up_or_jumps():
+    own = stand(stride=0.6)
+    own[:, 1] -= own[:, 1].min() - 4
+    jump = np.array([stand()] * 25)
+    jump[8:17, :, 1] -= 50 * np.hanning(9)[:, None]
+    xy = drive(jump, own)
+    assert xy[..., 1].min() > 2
+    np.testing.assert_allclose(xy[0, ANKLES, 1], own[ANKLES, 1], atol=1)
+    legs, trunks = measure(xy, HIPS, ANKLES).mean(), np.ptp(xy[0, [NECK, HIPS[0]], 1])
+    assert legs / trunks == pytest.approx(0.85 / 0.55, rel=0.03)

@@ -5,12 +5,12 @@ import numpy as np
 import pytest
 import torch
 
-from components.rendering.bodies.anatomy import HANDS, PARTS, SHINS, THIGHS, WRISTS
+from components.rendering.bodies.anatomy import HANDS, KNEES, PARTS, SHINS, THIGHS, WRISTS
 from components.rendering.bodies.belongings import find_belongings, find_skirt
 from components.rendering.bodies.scene import survey_scene
 from components.rendering.patterns import continue_pattern
 from components.rendering.repeated_frames import skip_repeats
-from tests.support.stick_figures import SIDE, stand, wave
+from tests.support.stick_figures import SIDE, stand, walk, wave
 
 
 def make_wall(seed):
@@ -53,6 +53,15 @@ def test_a_joint_that_only_one_side_has_stays_with_its_pixels():
     own[WRISTS[0]] = found[:, WRISTS[1]] = np.nan
     xy = survey_scene([picture] * 2, found, picture, own).xy
     np.testing.assert_allclose(xy, [own] * 2, atol=0.3)
+
+
+@pytest.mark.parametrize("is_given", [False, True])
+def test_legs_whose_pixels_stay_do_not_cross_unless_the_user_says_so(is_given):
+    true = np.concatenate((wave()[::3], walk()[3:6]))
+    frames, found = [draw(xy, make_wall(1)) for xy in true], true.copy()
+    found[[0, 2, 3, 6], KNEES[0]] = true[0, KNEES[1]]
+    xy = survey_scene(frames, found, draw(stand(), make_wall(0)), stand(), is_given).xy
+    np.testing.assert_allclose(xy, found if is_given else true)
 
 
 def test_the_camera_is_followed_by_the_background():

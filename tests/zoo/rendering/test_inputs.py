@@ -4,6 +4,7 @@ import struct
 import sys
 from pathlib import Path
 
+import cv2
 import numpy as np
 import pytest
 from PIL import Image, ImageCms
@@ -12,7 +13,7 @@ from components.data.media.displayed import read_displayed
 from components.data.media.images import image_size, read_image
 from components.data.media.transparency import read_rgba
 from zoo.cli import main
-from zoo.rendering.clip_files import open_clip
+from zoo.rendering.clip_files import open_clip, read_opacity
 
 pytestmark = pytest.mark.filterwarnings("always::UserWarning")
 COMMANDS = {
@@ -109,3 +110,16 @@ def test_a_png_that_has_lost_its_palette_is_not_transparent(tmp_path):
     start, end = (data.index(chunk) - 4 for chunk in (b"PLTE", b"IDAT"))  # the length comes first
     file.write_bytes(data[:start] + data[end:])
     assert read_rgba(file) is None
+
+
+@pytest.mark.parametrize("kind", ["floats", "bytes", "file", "folder", "opaque"])
+def test_the_opacity_is_read_however_a_picture_is_given(kind, tmp_path):
+    rgba = np.random.default_rng(0).integers(0, 256, (6, 5, 4), np.uint8)
+    cv2.imwrite(file := tmp_path / "cut.png", cv2.cvtColor(rgba, cv2.COLOR_RGBA2BGRA))
+    sources = {"floats": rgba / 255, "bytes": file.read_bytes(), "file": file, "folder": tmp_path}
+    clip = open_clip(sources.get(kind, rgba[..., :3]))
+    opacity = read_opacity(clip, 0, clip.read(0))
+    if kind == "opaque":
+        assert opacity is None
+    else:
+        np.testing.assert_allclose(opacity.astype(int), rgba[..., 3], atol=1)

@@ -100,6 +100,9 @@ def test_corrected_poses_drive_a_cut_out_that_stays_transparent(photo, model):
     assert last[y, x - 4 : x + 5].max() > 200 > 50 > first[y, x - 4 : x + 5].max()
     assert not last[:, : MARGIN // 2].any()
     assert main(["edit", NAME, "cut.png", "--layer", "all", "--out", "all.png"]) == 0
+    floats = np.dstack((photo, opacity)) / 255
+    behind = np.asarray(zoo.edit(model, floats, layer="background"))[..., 3]
+    assert (behind > 127).sum() < 0.25 * (opacity > 127).sum()
 
 
 def test_inputs_without_a_person_are_refused(photo, capsys):

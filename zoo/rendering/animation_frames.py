@@ -1,0 +1,87 @@
+"""Turn a model's outputs into the frames of an animation, and return or write these."""
+
+import itertools
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+import numpy as np
+
+from components.data.media.recording import Recording
+from components.data.media.transparency import put_on_white
+from registry.contract import Outputs
+from registry.runtime.precision import EXACT
+from registry.type_aliases import PathLike
+from zoo.rendering.canvas import Canvas, Drawing
+from zoo.rendering.clip_files import find_sound, find_uneven_times, write_clip
+from zoo.rendering.display_aspect import Image, resize, scale_to_height
+from zoo.rendering.render import Render
+from zoo.rendering.subject_windows import SubjectWindows
+
+
+@dataclass(frozen=True, slots=True)
+class AnimationResult:
+    """What :func:`zoo.animate` wrote."""
+
+    out: Path
+    frames: int
+    stated: int  # frames that the driving video declares; more than ``frames`` if it is damaged
+    best_frame: int | None  # index of the driving frame closest to the source, if requested
+    reference_frame: int | None = None  # to which the motion is relative; None if it is absolute
+    lost_frames: int | None = None  # in which the face was not followed; None unless a portrait
+    limited_frames: int | None = None  # in which a portrait's head was held back
+    precision: str = EXACT  # the lowest in which a network of the model has computed
+
+
+def compose_frames(
+    canvas: Canvas,
+    windows: SubjectWindows | None,
+    outputs: Iterable[tuple[Image, Outputs, int]],
+    layer: str,
+    reference_frame: int | None,
+    beside: Drawing | None,
+) -> Iterator[Image]:
+    """Yield the frames of the result; ``beside`` shows the inputs next to each."""
+    first = None
+    for number, (frame, batch, row) in enumerate(outputs):
+        centre = windows.destination(number, canvas, reference_frame) if windows else None
+        render = canvas.compose(batch, row, layer, centre)
+        if beside is None:
+            yield resize(render, canvas.size)
+        else:
+            shown = beside.canvas(frame)
+            first = first or shown
+            yield _side_by_side(canvas, first, shown.picture, put_on_white(render))
+
+
+def deliver(
+    frames: Iterable[Image],
+    video: Recording | None,
+    fps: float,
+    out: PathLike | None,
+    inputs: Sequence[Path],
+    precision: str,
+    reference_frame: int | None,
+    best_frame: int | None = None,
+) -> Render | AnimationResult:
+    """Return the frames of a result, or write them, with the timing of the driving video."""
+    times = find_uneven_times(video) if video else None
+    if out is None:
+        return Render.of_frames(frames, fps, times, reference_frame=reference_frame)
+    counter, sound = itertools.count(), find_sound(video) if video else None
+    counted = (frame for frame, _ in zip(frames, counter))
+    write_clip(Path(out), counted, fps, sound, times, inputs=inputs)
+    count = next(counter)
+    stated = count + (video.num_unreadable if video else 0)
+    return AnimationResult(
+        Path(out), count, stated, best_frame, reference_frame, precision=precision
+    )
+
+
+def _side_by_side(source: Canvas, first: Canvas, driving: Image, render: Image) -> Image:
+    """Return a row of three pictures; each driving frame takes the place of the first one."""
+    size, driving_size = (
+        scale_to_height(each.size, source.row_height(first)) for each in (source, first)
+    )
+    panels = (source.picture, size), (driving, driving_size), (render, size)
+    return np.hstack([resize(*panel) for panel in panels])
