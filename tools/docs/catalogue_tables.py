@@ -5,6 +5,9 @@ next ``<!-- end -->`` is replaced.
 
     <!-- scores: BENCHMARK ... -->            a column for each benchmark, and a row for each model
     <!-- headline: ENTRY:BENCHMARK ... -->    a row for each score, with its data and best baseline
+
+A headline score may end in ``:PAPER_ENTRY``. The first result that this entry's paper reports then
+stands beside it.
 """
 
 import re
@@ -99,18 +102,27 @@ def _score_table(benchmarks: Sequence[str], entries: Sequence[Entry]) -> str:
     return table(("model", *(title for title, _ in columns)), body)
 
 
-def _headline_table(pairs: Sequence[str], entries: Sequence[Entry]) -> str:
+def _headline_table(requests: Sequence[str], entries: Sequence[Entry]) -> str:
     """Return a table whose every score states its own metric, since no two can be compared."""
     by_name = {entry.name: entry for entry in entries}
     rows = []
-    for name, _, benchmark in (pair.partition(":") for pair in pairs):
+    for name, benchmark, *papers in (request.split(":") for request in requests):
         entry = by_name[name]
         score = next(each for each in entry.scores if each["benchmark"] == benchmark)
         metric = _with_direction(score.get("in_words") or overview.describe_metric(score), score)
         what = f"`{score.get('model', _name(entry))}`: [{metric}]({score['source']})"
         data = f"{score['dataset']}, {score['subset']}"
-        rows.append((what, data, str(score["value"]), overview.describe_best_baseline(score)))
-    return table(("what is measured", "on which data", "result", "best baseline"), rows)
+        baselines = _all_baselines(benchmark, entries)
+        baseline = overview.describe_best_baseline(score | {"baselines": baselines})
+        published = ", ".join(str(by_name[paper].paper_results[0]["value"]) for paper in papers)
+        rows.append((what, data, str(score["value"]), baseline, published))
+    return table(("measure", "data", "result", "best baseline", "paper"), rows)
+
+
+def _all_baselines(benchmark: str, entries: Sequence[Entry]) -> dict[str, float]:
+    """Return the baselines that any entry has in a benchmark, so that no strong one is left out."""
+    scores = (each for entry in entries for each in entry.scores if each["benchmark"] == benchmark)
+    return {name: value for score in scores for name, value in score["baselines"].items()}
 
 
 def _name(entry: Entry) -> str:

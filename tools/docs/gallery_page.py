@@ -30,7 +30,8 @@ def model_page(catalogue: Iterable[zoo.Entry]) -> Iterator[str]:
         "These trained models come with the library. To apply one, run "
         "`keypoint-zoo predict NAME clip.mp4 --out results`, or call `zoo.load(NAME)` in Python. "
         "The zoo's other entries are [configs](../reference/paper-index.md#shipped-configs) "
-        "without weights."
+        "without weights. The README's table says whose method each model is, and what it has "
+        "learned from."
     )
     yield wrap(
         "The pictures only illustrate what a model finds. To judge it, open the details below its "
