@@ -377,6 +377,31 @@ def test_readme_has_the_commands_to_install_train_and_test():
     assert "pip install -e '.[test]' && pytest" in text
 
 
+def test_readme_says_whose_method_each_bundled_model_is():
+    rows = read_page(README).partition("## Bundled models")[2].partition("\n## ")[0]
+    methods = {
+        name: method.strip()
+        for names, method in re.findall(r"^\| (`.+?`) \|.+?\|(.+?)\|", rows, re.M)
+        for name in re.findall(r"`(.+?)`", names)
+    }
+    assert set(methods) == {file.parent.name for file in ROOT.glob("zoo/bundled/*/manifest.json")}
+    assert {methods[name] for name in ("factorized-people", "forecast-people")} == {"ours"}
+    is_ours = [method == "ours" for method in methods.values()]
+    assert is_ours == sorted(is_ours)
+
+
+def test_a_headline_has_the_papers_figure_and_the_best_baseline_of_any_entry(monkeypatch):
+    monkeypatch.syspath_prepend(ROOT / "tools/docs")
+    fill = runpy.run_path(str(ROOT / "tools/docs/catalogue_tables.py"))["fill_score_tables"]
+    page = "<!-- headline: factorized-faces:mafl:factorized-celeba -->\n<!-- end -->"
+    assert re.search(r"\(ridge on HOG .*\) \| 2\.76 \|", fill(page, zoo.list()))
+
+
+@for_each("page", [page for page in CURRENT_PAGES if page.name != "upgrading.md"])
+def test_only_the_changelog_and_the_upgrade_steps_name_a_release(page):
+    assert re.findall(r"(?<!sleap-nn )\b0\.\d+\.\d+\b", read_page(page)) == []
+
+
 def test_generated_pages_and_tables_of_scores_are_up_to_date(monkeypatch):
     monkeypatch.syspath_prepend(ROOT / "tools/docs")
     script = runpy.run_path(str(ROOT / "tools/docs/generate_reference.py"))
