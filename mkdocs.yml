@@ -54,7 +54,7 @@ nav:
       - Build a method: tutorials/build-a-method.md
   - Guides:
       - From Python: guides/python.md
-      - People and rodents without labels: guides/people-and-rodents.md
+      - People and rodents: guides/people-and-rodents.md
       - Faces and cats: guides/heads.md
       - Keypoints from a few labels: guides/keypoints-from-labels.md
       - Landmarks without labels: guides/own-video.md
