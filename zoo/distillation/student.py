@@ -145,10 +145,13 @@ def _choose_subject(model: Model, data: Path, subject: str | None) -> str | None
     return model.preprocess.choose_subject(subject)
 
 
+def _choose_sought_frames(length: int) -> list[int]:
+    return sorted({length * i // NUM_SOUGHT_FRAMES for i in range(NUM_SOUGHT_FRAMES)})
+
+
 def _locate_head(model: Heads, video: VideoReader) -> str | None:
     """Return the box of the largest head in the first of a few frames that shows any."""
-    length = len(video)
-    numbers = sorted({length * i // NUM_SOUGHT_FRAMES for i in range(NUM_SOUGHT_FRAMES)})
+    numbers = _choose_sought_frames(len(video))
     for number, frame in zip(numbers, video.pick(numbers)):
         [heads] = find_heads(
             model.instance_detector, torch.tensor(frame).movedim(-1, 0)[None] / 255
@@ -162,8 +165,7 @@ def _locate_head(model: Heads, video: VideoReader) -> str | None:
 
 def _locate_subject(model: Model, video: VideoReader) -> str | None:
     """Return the box of a student's surest sighting in a few frames; None if none is sure."""
-    length = len(video)
-    numbers = sorted({length * i // NUM_SOUGHT_FRAMES for i in range(NUM_SOUGHT_FRAMES)})
+    numbers = _choose_sought_frames(len(video))
     with eval_mode(model):
         sightings = map(make_observer(model).search, video.pick(numbers))
         sure = [(found, t) for found, t in zip(sightings, numbers) if found and found.is_sure]
