@@ -105,7 +105,7 @@ def _iter_facts(details: ModelInfo) -> Iterator[tuple[str, str]]:
     yield "digest", str(details.digest)
     yield "size", format_size(sum(details.files.values()))
     yield from ((f"  {file}", format_size(size)) for file, size in details.files.items())
-    for ref in references:
+    for ref in {ref.source: ref for ref in references}.values():  # parts may share a file
         terms = f"licence {get_backbone_license(config, ref) or 'not stated'}"
         yield "backbone", f"{ref.source}, {format_size(ref.size)} downloaded once, {terms}"
     distributions = {origin["component"]: origin["distribution"] for origin in config["plugins"]}

@@ -340,3 +340,8 @@ def test_a_part_that_the_package_lacks_is_not_referred_to(model, tmp_path):
     trained = build_model(cfg).eval()
     trained.teacher = model.encoder
     assert "backbones" not in read_config(save(trained, tmp_path, cfg=cfg))
+
+
+def test_info_lists_a_backbone_once_if_two_parts_share_it(capsys):
+    assert main(["info", "keypointgan-faces"]) == 0
+    assert capsys.readouterr().out.count("facebook/dinov2-small@") == 1
