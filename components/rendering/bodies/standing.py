@@ -15,6 +15,7 @@ from registry.type_aliases import Array
 LEG_MARGIN = 0.15  # metres around the knees and the ankles
 MIN_CHANGE = 30  # grey levels of a pixel that has changed
 MAX_CHANGED_SHARE = 0.03
+SHAKE = np.ones((3, 3), np.uint8)  # a camera in the hand moves the legs by a pixel
 MIN_GAP = 0.07  # metres between two joints that are not on one leg
 MIN_FRAMES = 3
 
@@ -43,7 +44,9 @@ class StillLegs:
         if self._first is None:
             return False
         box, pixels = self._first
-        changes = cv2.absdiff(view[box], pixels).max(axis=2)
+        changes = np.maximum(
+            _measure_novelty(view[box], pixels), _measure_novelty(pixels, view[box])
+        )
         return bool((changes > MIN_CHANGE).mean() < MAX_CHANGED_SHARE)
 
     def hold(self, xy: Array) -> Array:
@@ -55,6 +58,12 @@ class StillLegs:
                 for pair in (KNEES, ANKLES):
                     held[start:stop, pair] = _find_usual_pair(stretch, pair)
         return held
+
+
+def _measure_novelty(image: Array, other: Array) -> Array:
+    """Return by how much (h, w) each pixel differs from all near ones of another image."""
+    above = cv2.subtract(image, cv2.dilate(other, SHAKE))
+    return np.asarray(np.maximum(above, cv2.subtract(cv2.erode(other, SHAKE), image)).max(axis=2))
 
 
 def _find_usual_pair(xy: Array, pair: list[int]) -> Array:
