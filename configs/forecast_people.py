@@ -1,7 +1,8 @@
 """Forecasts a person: a predictor continues the joints of factorized-people, which draws them.
 
-Paper: Dundar, Shih et al., Unsupervised Disentanglement of Pose, Appearance and Background from
-Images and Videos, ECCV 2020, section 4.3; forecast_kth.py has its own networks.
+No paper has this design. It does the task of section 4.3 in Dundar, Shih et al., Unsupervised
+Disentanglement of Pose, Appearance and Background from Images and Videos, ECCV 2020, whose own
+networks are in forecast_kth.py.
 Expects data/motion/motion.npz, recorded motion in 3D, as datasets/motions describes it. Gestures
 are generated. It sees no image, and downloads the backbones of factorized-people (135 MB).
 Hardware: one CPU core for about ten minutes. This command trains it and publishes the entry:

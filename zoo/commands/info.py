@@ -62,14 +62,15 @@ def _iter_facts(details: ModelInfo) -> Iterator[tuple[str, str]]:
     entry, config = details.entry, details.config
     licence = f" ({entry.data_licence})" if entry.data_licence else ""
     yield "run", overview.run_command(entry) if overview.is_tested_elsewhere(entry) else ""
-    yield "method", entry.method
+    is_ours = entry.kind == "original"
+    yield "listed under" if is_ours else "method", entry.method
     yield "kind", f"{entry.kind} ({KINDS[entry.kind]})" if entry.kind else ""
     yield "part of", entry.part_of
     yield "task", entry.task
     yield "architecture", entry.architecture
     yield "data", f"{entry.dataset}{licence}"
     yield "scope", overview.describe_scope(entry)
-    yield "paper", entry.paper
+    yield "builds on" if is_ours else "paper", entry.paper
     yield "provider", entry.provider
     yield "licence", f"{entry.license or 'none stated'}, of the weights" if config else ""
     yield "weights", {"none": "none published", "installed": "installed"}.get(entry.weights, "")

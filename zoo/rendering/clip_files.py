@@ -70,7 +70,7 @@ def read_opacity(clip: Recording, t: int, on_white: Image) -> Image | None:
     # What shows through tells it, whichever way the image was given.
     on_black = copy(clip)
     on_black.background = (0, 0, 0)
-    through = cv2.subtract(on_white, on_black.read(t))[..., 1]
+    through = np.asarray(cv2.subtract(on_white, on_black.read(t)), np.uint8)[..., 1]
     return ~through if through.any() else None
 
 
