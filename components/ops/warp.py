@@ -55,6 +55,8 @@ def warp_at_own_size(
         (B, C, H, W), (B, h, w, 2) -> (B, C, H, W) in at least float32
     """
     (height, width), (rows, columns) = image.shape[2:], grid.shape[1:3]
+    if (rows, columns) == (height, width):
+        return warp(at_least_float32(image), grid, "border", mode=mode)
     # enlarge displacements: absolute coordinates would be clamped at the border
     shifts = enlarge((grid - plane(rows, columns, like=grid)).movedim(-1, 1), (height, width))
     coords = plane(height, width, like=shifts).movedim(-1, 0).contiguous()
