@@ -9,11 +9,17 @@ from typing import Any
 import cv2
 import numpy as np
 
-from components.data.synthetic.clips import SPLITS, GeneratedClips, check_choices, check_range
+from components.data.synthetic.clips import (
+    SPLITS,
+    GeneratedClips,
+    SceneFrame,
+    check_choices,
+    check_range,
+)
 from components.data.synthetic.figures.drawing import Placed
 from components.data.synthetic.figures.motion_capture import list_pose_files, read_pose_files
 from components.data.synthetic.figures.posing import AXES, forward_kinematics
-from components.data.synthetic.figures.scenes import FigureFrame, Scene, Setting
+from components.data.synthetic.figures.scenes import Scene, Setting
 from components.data.synthetic.figures.skeleton import LEFT, RIGHT, SHIPPED, Skeleton, read_skeleton
 from components.data.tracking.motion.background import lru_get
 from components.ops.pixel_coordinates import from_pixel
@@ -159,7 +165,7 @@ class Figures(GeneratedClips):
         visible = (np.abs(xy) <= 1).all(axis=-1) if self.label_hidden else frame.visible[0]
         return self._sample(index, rng, frame, xy, visible)
 
-    def render(self, index: int) -> FigureFrame:
+    def render(self, index: int) -> SceneFrame:
         """Return frame `index` with the keypoints, in pixels, and the masks of all its figures."""
         clip, t = self._locate(index)
         return self._scene(clip).render(t)

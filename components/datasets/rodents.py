@@ -13,6 +13,7 @@ from components.data.media.video_writer import write_video
 from components.data.synthetic.clips import (
     SPLITS,
     GeneratedClips,
+    SceneFrame,
     check_choices,
     check_minima,
     check_range,
@@ -20,7 +21,7 @@ from components.data.synthetic.clips import (
 from components.data.synthetic.rodents.arenas import FLOORS
 from components.data.synthetic.rodents.behaviour import FPS
 from components.data.synthetic.rodents.body import COATS, EDGES, KEYPOINT_NAMES
-from components.data.synthetic.rodents.scenes import RodentFrame, Scene
+from components.data.synthetic.rodents.scenes import Scene
 from components.data.tracking.motion.background import lru_get
 from components.ops.pixel_coordinates import from_pixel
 from registry.roles import DATASETS
@@ -116,7 +117,7 @@ class Rodents(GeneratedClips):
         xy = from_pixel(frame.xy[0], self.image_size)
         return self._sample(index, rng, frame, xy, frame.visible[0])
 
-    def render(self, index: int) -> RodentFrame:
+    def render(self, index: int) -> SceneFrame:
         """Return frame `index` with the keypoints, in pixels, and the masks of all its animals."""
         clip, t = self._locate(index)
         frame = self._scene(clip).render(t)

@@ -13,7 +13,8 @@ from recordings import Array
 import zoo
 from components.data.media.resize import fit_image, resize_by_halving
 from components.data.media.video import VideoReader
-from components.data.synthetic.figures.scenes import FigureFrame, random_backdrop
+from components.data.synthetic.clips import SceneFrame
+from components.data.synthetic.figures.scenes import random_backdrop
 from components.data.synthetic.figures.skeleton import read_skeleton
 from components.data.synthetic.noise import smooth_noise
 from components.datasets.figures import Figures
@@ -141,7 +142,7 @@ def crop_around(xy: Array) -> tuple[float, float, float]:
     return float(x), float(y), max(float(np.ptp(xy, axis=0).max()) / FILLED_SHARE, 8.0)
 
 
-def _crops_of(frame: FigureFrame, image: Array) -> Array:
+def _crops_of(frame: SceneFrame, image: Array) -> Array:
     crops = [
         crop_around(xy[is_shown])
         for xy, visible in zip(frame.xy, frame.visible)

@@ -4,7 +4,7 @@ Check the arguments of a generated dataset.
 """
 
 from collections.abc import Sequence
-from typing import Any, ClassVar
+from typing import Any, ClassVar, NamedTuple
 
 import numpy as np
 
@@ -13,6 +13,22 @@ from registry.image_size import ImageSize, as_pair
 from registry.type_aliases import Array
 
 SPLITS = ("train", "test", "prior")  # the position is part of every seed
+
+
+class SceneFrame(NamedTuple):
+    """A frame of N subjects with J keypoints. Each subject keeps its index during a clip.
+
+    Attributes:
+        image: (H, W, 3) uint8 RGB.
+        identities: (H, W) uint8, 1 + the index of the subject that a pixel shows, or 0.
+        xy: (N, J, 2) float32 in pixels, whose centres are at integers; also of hidden points.
+        visible: (N, J) bool; false outside the image, and where something covers the point.
+    """
+
+    image: Array
+    identities: Array
+    xy: Array
+    visible: Array
 
 
 class GeneratedClips(MapStyleDataset):
@@ -66,7 +82,7 @@ class GeneratedClips(MapStyleDataset):
         return divmod(int(index), self.frames_per_clip)
 
     def _sample(
-        self, index: int, rng: np.random.Generator, frame: Any, xy: Array, visible: Array
+        self, index: int, rng: np.random.Generator, frame: SceneFrame, xy: Array, visible: Array
     ) -> dict[str, Any]:
         """Return the sample of a rendered frame's first subject; any other frame is the source."""
         (clip, t), source = self._locate(index), frame.image

@@ -11,6 +11,7 @@ import numpy as np
 from scipy.spatial.transform import Rotation
 
 from components.data.synthetic.cameras import Camera, record
+from components.data.synthetic.clips import SceneFrame
 from components.data.synthetic.figures.drawing import Placed, random_light, rasterize, shade
 from components.data.synthetic.figures.posing import forward_kinematics, interpolate, random_pose
 from components.data.synthetic.figures.skeleton import Skeleton
@@ -26,15 +27,6 @@ TUMBLING_SHARE = 0.08  # of the figures are at any angle, also upside down
 STUDIO_ANGLES = (10, 4, 2)  # standard deviations of yaw, pitch and roll, in degrees
 THING_SHARE, PADDED_SHARE = 0.35, 0.4  # of the scenes have a thing; of the crops have padding
 PHOTO_SHARE = 0.6  # of the backdrops, if there are photographs
-
-
-class FigureFrame(NamedTuple):
-    """An image with the truth about its N figures."""
-
-    image: Array  # (H, W, 3) uint8
-    identities: Array  # (H, W) uint8: 0 for the background, then the figures from 1
-    xy: Array  # (N, K, 2) in pixels
-    visible: Array  # (N, K) bool
 
 
 @dataclass(frozen=True)
@@ -79,7 +71,7 @@ class Scene:
         xy = [joints[keypoints, :2] for joints, _ in self._pose(frame)]
         return np.array(xy, np.float32).reshape(-1, len(keypoints), 2)
 
-    def render(self, frame: int) -> FigureFrame:
+    def render(self, frame: int) -> SceneFrame:
         """Draw a frame."""
         setting, placed, rng = self._setting, self.place(frame), self._rng(2)
         skeleton, (width, height) = setting.skeleton, setting.size
@@ -106,7 +98,7 @@ class Scene:
             cover = (layers.depth[own] - each.joints[list(skeleton.keypoints), 2]) / each.scale
             is_covered = (cover > self._thicknesses) | (identities[own] != index + 1)
             visible[index] &= ~is_covered | (layers.identities[own] == 0)
-        return FigureFrame(image, identities, xy, visible)
+        return SceneFrame(image, identities, xy, visible)
 
     def _rng(self, *purpose: int) -> Rng:
         return np.random.default_rng((*self._seed, *purpose))

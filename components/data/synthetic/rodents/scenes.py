@@ -2,12 +2,12 @@
 
 from collections.abc import Collection, Mapping, Sequence
 from functools import cached_property
-from typing import NamedTuple
 
 import cv2
 import numpy as np
 
 from components.data.synthetic.cameras import random_camera, record
+from components.data.synthetic.clips import SceneFrame
 from components.data.synthetic.noise import Rng, log_uniform, random_direction, smooth_noise
 from components.data.synthetic.rodents import apparatus as rig
 from components.data.synthetic.rodents.arenas import FLOORS, draw_arena, random_arena
@@ -36,22 +36,6 @@ CROP_JITTER = 0.035  # deviation of a crop's centre from that of the animal, in 
 FURS = {"plain": 0.45, "silhouette": 0.3, "ruffled": 0.25}  # in a scene with apparatus
 IMPLANT_SHARE = 0.35  # of such scenes
 MIN_HALF_ARENA = 0.7  # body lengths
-
-
-class RodentFrame(NamedTuple):
-    """A frame of N animals with J keypoints. Each animal keeps its index during a clip.
-
-    Attributes:
-        image: (H, W, 3) uint8 RGB.
-        identities: (H, W) uint8, 1 + the index of the animal that a pixel shows, or 0.
-        xy: (N, J, 2) float32 in pixels, whose centres are at integers; also of hidden points.
-        visible: (N, J) bool; false outside the image, and under a body or another animal.
-    """
-
-    image: Array
-    identities: Array
-    xy: Array
-    visible: Array
 
 
 class Scene:
@@ -138,7 +122,7 @@ class Scene:
         return [self._body(frame, animal, origin) for animal in range(len(self._builds))]
 
     def points(self, frame: int) -> Array:
-        """Return `RodentFrame.xy` without drawing the frame."""
+        """Return `SceneFrame.xy` without drawing the frame."""
         return _to_xy(self._bodies(frame))
 
     @property
@@ -201,7 +185,7 @@ class Scene:
                 paste(image, thing)
         return corner, image, gloss, lighting
 
-    def render(self, frame: int, absent: Collection[int] = ()) -> RodentFrame:
+    def render(self, frame: int, absent: Collection[int] = ()) -> SceneFrame:
         """Draw a frame without the `absent` animals, whose keypoints are NaN."""
         (width, height), origin = self._size, complex(self._origins[frame])
         corner, backdrop, gloss, lighting = self._backdrop
@@ -249,9 +233,7 @@ class Scene:
                 paste(image, sprite)
         xy[list(absent)] = np.nan
         image *= cv2.merge([lighting[window]] * 4)
-        return RodentFrame(
-            record(self._camera, image, self._rng(4, frame)), identities, xy, visible
-        )
+        return SceneFrame(record(self._camera, image, self._rng(4, frame)), identities, xy, visible)
 
     def _draw_cable(self, frame: int, index: int, body: Body, colour: Array) -> Sprite:
         """Return a cable that rises from the headstage in an arc, and leaves the image."""
