@@ -7,8 +7,8 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.decoders._base import CODED_PARTS, ImageDecoder
+from components.layers.blocks import init_convolutions
 from components.layers.conv import Conv2d
-from components.layers.networks.residual_hourglass import init_xavier_normal
 from components.ops.part_pooling import one_code_per_map, spread_parts
 from registry.contract import Appearance, need
 from registry.ports import Port, Ports
@@ -71,7 +71,7 @@ class MultiscaleParts(ImageDecoder):
             self.stages.append(nn.Sequential(*layers))
             inputs = b + size
         self.last = nn.Sequential(nn.ZeroPad2d((2, 3, 2, 3)), Conv2d(inputs, out_channels, 6))
-        init_xavier_normal(self)
+        init_convolutions(self, nn.init.xavier_normal_)
 
     def forward(self, drawn: Tensor, appearance: Appearance) -> Tensor:
         codes = need(appearance, "codes")

@@ -2,8 +2,9 @@
 
 from torch import Tensor, nn
 
+from components.layers.blocks import init_convolutions
 from components.layers.conv import Conv2d
-from components.layers.networks.residual_hourglass import hourglass_head, init_xavier_normal
+from components.layers.networks.residual_hourglass import hourglass_head
 from components.ops.image.rescale import resize
 from components.ops.part_pooling import pool_parts
 from registry.contract import Encoding, Pose, need
@@ -37,7 +38,7 @@ class HourglassAppearance(nn.Module):
         self.merge = Conv2d(num_landmarks, features, 1, bias=False)
         head = Conv2d(features, out_channels, 1, bias=False)
         self.net = nn.Sequential(*hourglass_head(features, depth=1), head)
-        init_xavier_normal(self)
+        init_convolutions(self, nn.init.xavier_normal_)
 
     def forward(self, image: Tensor, pose: Pose) -> Encoding:
         prob = need(pose.landmarks, "prob")

@@ -4,11 +4,11 @@ from typing import Literal
 
 from torch import Tensor, nn
 
+from components.layers.blocks import init_convolutions
 from components.layers.conv import Conv2d
 from components.layers.networks.residual_hourglass import (
     ResidualBlock,
     hourglass_head,
-    init_xavier_normal,
 )
 from registry.contract import Encoding
 from registry.ports import Port, Ports
@@ -51,7 +51,7 @@ class ResidualHourglass(nn.Module):
         self.trunk = nn.Sequential(*layers, ResidualBlock(inputs=in_width, outputs=width))
         head = Conv2d(width, num_landmarks, 1, bias=False)
         self.parts = nn.Sequential(*hourglass_head(width, depth=4), head)
-        init_xavier_normal(self)
+        init_convolutions(self, nn.init.xavier_normal_)
 
     def forward(self, image: Tensor) -> Encoding:
         features = self.trunk(image)

@@ -3,7 +3,6 @@
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.blocks import init_convolutions
 from components.layers.conv import Conv2d
 
 
@@ -79,11 +78,3 @@ def hourglass_head(channels: int, depth: int) -> list[nn.Module]:
         *(Hourglass(channels=channels, depth=depth), nn.Dropout(0.2)),
         *(conv, nn.BatchNorm2d(channels), nn.ReLU()),
     ]
-
-
-def init_xavier_normal(module: nn.Module) -> None:
-    """Draw convolution weights from Xavier's normal distribution; biases are zero.
-
-    Source: lorenz sec 4
-    """
-    init_convolutions(module, nn.init.xavier_normal_)
