@@ -17,7 +17,6 @@ from components.ops.stats.ridge import (
     cross_validation_groups,
     fit_by_visibility,
     fit_ridge,
-    ridge,
     row_blocks,
 )
 from registry.contract import Batch, need
@@ -187,13 +186,13 @@ class KeypointBaselines:
         points = np.full(mean.shape, np.nan)
         if fit_valid.any():
             scale = fit_x[fit_valid].std(axis=0) + 1e-9
-            points[test_valid] = fit_by_visibility(
-                np.where(fit_valid[:, None, None], keypoints, np.nan),
-                test_valid.sum(),
-                lambda rows, y: ridge(
-                    fit_x[rows] / scale, y, test_x[test_valid] / scale, groups[rows]
-                ),
-            )
+
+            def predict_by_ridge(rows: Array, y: Array) -> Array:
+                predict, _ = fit_ridge(fit_x[rows] / scale, y, groups[rows])
+                return predict(test_x[test_valid] / scale)
+
+            known = np.where(fit_valid[:, None, None], keypoints, np.nan)
+            points[test_valid] = fit_by_visibility(known, test_valid.sum(), predict_by_ridge)
         test_clips = set(map(clip_name, self._test_frames.names))
         reason = "nothing moves"
         if moving_camera_clips & test_clips:

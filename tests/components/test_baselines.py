@@ -14,7 +14,7 @@ from components.baselines import (
     describe_blob,
 )
 from components.data.tracking.motion.point_tracking import track_or_hold
-from components.ops.stats.ridge import PENALTIES, fit_by_visibility, ridge
+from components.ops.stats.ridge import PENALTIES, fit_by_visibility, fit_ridge
 from registry.contract import Batch
 
 NAN = np.nan
@@ -76,14 +76,14 @@ def test_ridge_against_fits_without_each_group(rows, columns, clips):
         errors.append(sum((error**2).sum() for error in missed))
     best = PENALTIES[np.argmin(errors)] * scale
     assert PENALTIES[0] < PENALTIES[np.argmin(errors)] < PENALTIES[-1]
-    found = ridge(x, y, tested, groups)
+    found = fit_ridge(x, y, groups)[0](tested)
     np.testing.assert_allclose(found, augmented(x, y, tested, best), rtol=1e-7)
 
 
 def test_nothing_to_go_by_is_the_mean():
     y = np.array([[1.0], [2.0], [6.0]])
     for x, groups in ((np.ones((3, 4)), range(3)), (np.eye(3), [5, 5, 5])):
-        assert ridge(x, y, x[:2], np.array(groups)).tolist() == [[3.0], [3.0]]
+        assert fit_ridge(x, y, np.array(groups))[0](x[:2]).tolist() == [[3.0], [3.0]]
 
 
 def test_keypoints_are_predicted_together_where_annotated_together():

@@ -47,7 +47,7 @@ def fit_by_visibility(truth: Array, count: int, predict: Callable[[Array, Array]
 
 
 def cross_validation_groups(names: Sequence[str]) -> Array:
-    """Return group indices (F,): `ridge` holds out neighbouring frames of a clip together.
+    """Return group indices (F,): `fit_ridge` holds out neighbouring frames of a clip together.
 
     A group has at most a fifth of the frames, and at most 100. If single frames were held out, the
     neighbouring frames of a resting animal would leak their labels, and any penalty would look
@@ -106,7 +106,7 @@ def fix_swapped_labels(
 
 
 def ridge_on_points(x: Array, y: Array, x_test: Array, groups: Array) -> Array:
-    """Predict keypoints from landmarks by `ridge` or its rotation-equivariant variant.
+    """Predict keypoints from landmarks by `fit_ridge` or its rotation-equivariant variant.
 
     The variant sums complex multiples of the centred landmarks, so a fit on an animal that faces
     left holds for any orientation and position. It is used unless the linear fit is clearly better
@@ -124,24 +124,17 @@ def ridge_on_points(x: Array, y: Array, x_test: Array, groups: Array) -> Array:
     return equivariant if equivariant_error < MAX_ERROR_RATIO * linear_error else linear
 
 
-def ridge(x: Array, y: Array, x_test: Array, groups: Array) -> Array:
-    """Predict other rows by ridge regression with an unpenalised intercept.
-
-    The penalty is the one in `PENALTIES` with the smallest leave-one-group-out error. That needs no
-    refitting: (I - H)^-1 (y - H y) is the error on the held-out group. With one group no penalty
-    can be chosen, and the mean is predicted.
-
-    Shapes: x (F, P), y (F, Q), x_test (N, P), groups (F,) indices; returns (N, Q).
-    """
-    predict, _ = fit_ridge(x, y, groups)
-    return predict(x_test)
-
-
 def fit_ridge(x: Array, y: Array, groups: Array) -> tuple[Callable[[Array], Array], float]:
-    """Return the map (N, P) -> (N, Q) that `ridge` fits, and its held-out squared error.
+    """Return the map (N, P) -> (N, Q) of a ridge regression, and its held-out squared error.
+
+    The intercept is not penalised. The penalty is the one in `PENALTIES` with the smallest
+    leave-one-group-out error. That needs no refitting: (I - H)^-1 (y - H y) is the error on the
+    held-out group. With one group no penalty can be chosen, and the mean is predicted.
 
     Complex rows have no intercept, and half the penalty: this equals a real fit with each row
     repeated at four rotations of 90 degrees.
+
+    Shapes: x (F, P), y (F, Q), groups (F,) indices.
     """
     is_complex = np.iscomplexobj(x)
     centre, mean = (0.0, np.zeros(y.shape[1])) if is_complex else (x.mean(axis=0), y.mean(axis=0))

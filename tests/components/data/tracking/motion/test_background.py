@@ -12,7 +12,7 @@ from components.datasets.frames import Frames
 from components.datasets.puppets import Puppets
 from components.ops.affine import local_similarity
 from components.ops.image.foreground_mask import foreground_mask
-from components.ops.stats.ridge import ridge, ridge_on_points
+from components.ops.stats.ridge import fit_ridge, ridge_on_points
 from registry import build
 from registry.contract import Batch, Encoding, Landmarks, Layers, Motion, Outputs, Pose
 from tests.support.tiny.recordings import animal, floor, walk
@@ -246,7 +246,8 @@ def test_few_labels_hold_for_every_direction():
     others, truth = seen(50, np.pi)
     groups, wanted = np.arange(10), y.reshape(10, -1)
     found = ridge_on_points(x, wanted, others, groups).reshape(truth.shape)
-    plain = ridge(x.reshape(10, -1), wanted, others.reshape(50, -1), groups).reshape(truth.shape)
+    predict, _ = fit_ridge(x.reshape(10, -1), wanted, groups)
+    plain = predict(others.reshape(50, -1)).reshape(truth.shape)
     assert np.abs(found - truth).max() < 0.1 < np.abs(plain - truth).max()
 
 
