@@ -1,7 +1,7 @@
 """A subject finder for any footage: DETR names the subjects, and SAM 2 follows them."""
 
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
@@ -41,6 +41,7 @@ MAX_LISTED_SHOTS = 3
 
 
 @DETECTORS.register_module("detectors/tracked")
+@dataclass(kw_only=True, eq=False)
 class Tracked:
     """Finds people and animals with DETR, and follows their masks with SAM 2.
 
@@ -72,24 +73,17 @@ class Tracked:
     follows_prompt = True
     follows_selection = True
 
-    def __init__(
-        self,
-        *,
-        detector: str = DETR,
-        segmenter: str = SAM2_TINY,
-        classes: Sequence[str] = ("person", *ANIMALS),
-        interval: float = 0.16,
-        max_interval: float = 0.4,
-        input_size: int | None = None,
-    ) -> None:
-        if not classes or min(interval, max_interval) <= 0:
+    detector: str = DETR
+    segmenter: str = SAM2_TINY
+    classes: Sequence[str] = ("person", *ANIMALS)
+    interval: float = 0.16
+    max_interval: float = 0.4
+    input_size: int | None = None
+
+    def __post_init__(self) -> None:
+        if not self.classes or min(self.interval, self.max_interval) <= 0:
             raise ValueError("classes must not be empty, and the intervals must be above 0.")
-        self.detector = detector
-        self.segmenter = segmenter
-        self.classes = classes
-        self.interval = interval
-        self.max_interval = max_interval
-        self.input_size = check_input_size(input_size)
+        check_input_size(self.input_size)
         self.static: Any = Motion()
         self.moving: Any = Features()
         self.candidates = self.moving, self.static
