@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import contextlib
 import math
-import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from itertools import groupby
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -159,9 +159,10 @@ class Student:
 
         doublings = math.log2(max(footage.num_frames / footage.fps / 60, 1))
         rounds = min(MIN_ROUNDS + int(doublings), self.max_rounds)
-        with _provide_folder(footage.work_dir) as folder:
+        kept = footage.work_dir
+        with nullcontext(kept) if kept else TemporaryDirectory() as folder:
             observer = teach_student(
-                lessons, begin, self.config, folder, rounds, self.frames_per_round
+                lessons, begin, self.config, Path(folder), rounds, self.frames_per_round
             )
         if observer is None:
             raise _CannotFollow("SAM 2 has drawn no subject for a student to learn")
@@ -259,12 +260,3 @@ def _find_in_all_frames(observer: Observer, footage: Footage, candidate: Candida
     if doubted := [track.start + t for track in tracks for each in track.unsure for t in each]:
         notes.append(Finding("unsure_stretches", UNSURE, places=format_frames(doubted)))
     return Subjects(tracks=tracks, notes=notes, finder=STUDENT_FINDER, supervision="DETR and SAM 2")
-
-
-@contextlib.contextmanager
-def _provide_folder(kept: Path | None) -> Iterator[Path]:
-    if kept is not None:
-        yield kept
-        return
-    with tempfile.TemporaryDirectory() as temporary:
-        yield Path(temporary)
