@@ -26,6 +26,7 @@ from registry import contract, docstrings
 from registry.config import Data, Evaluate, Train
 from zoo.catalog.entry import BUILTIN_PROVIDER
 from zoo.cli.app import COMMANDS, EXIT_CODES
+from zoo.cli.parser import Parser
 from zoo.commands import where
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -155,7 +156,7 @@ def command_page() -> Iterator[str]:
     for names in COMMANDS.values():
         for name in names:
             module = import_module(f"zoo.commands.{name.replace('-', '_')}")
-            parser = argparse.ArgumentParser(add_help=False, conflict_handler="resolve")
+            parser = Parser(add_help=False, conflict_handler="resolve")
             module.arguments(parser)
             yield f"## {name}"
             yield from paragraphs(inspect.getdoc(module) or "")

@@ -89,7 +89,6 @@ DECODER_ENV = {
 PARSER_OPTIONS: dict[str, Any] = {
     "formatter_class": argparse.RawDescriptionHelpFormatter,
     "epilog": EXIT_CODES,
-    "allow_abbrev": False,
     "conflict_handler": "resolve",  # a command may define its own --json
 }
 
@@ -324,13 +323,9 @@ def _parsed(args: Sequence[str]) -> dict[str, Any]:
     if args and args[0] in COMMAND_NAMES:
         module = _module(args[0])
         parser = Parser(prog=f"keypoint-zoo {args[0]}", description=_help(module), **PARSER_OPTIONS)
-        parser.add_argument(
-            "--json", action="store_true", help="print the result as one JSON document"
-        )
+        parser.add("--json", "print the result as one JSON document")
         module.arguments(parser)
-        has_subcommands = parser._subparsers is not None  # argparse cannot mix options with these
-        parse = parser.parse_args if has_subcommands else parser.parse_intermixed_args
-        return {**vars(parse(args[1:])), "run": module.run}
+        return {**vars(parser.parse_intermixed_args(args[1:])), "run": module.run}
     from zoo.package.schema import LIBRARY_VERSION
 
     lines = [INTRODUCTION]
@@ -341,9 +336,7 @@ def _parsed(args: Sequence[str]) -> dict[str, Any]:
     lines += ["", "For more see `keypoint-zoo COMMAND --help`."]
     parser = Parser(prog="keypoint-zoo", description="\n".join(lines), **PARSER_OPTIONS)
     parser.add_argument("--version", action="version", version=LIBRARY_VERSION)
-    parser.add_argument(
-        "command", metavar="COMMAND", choices=COMMAND_NAMES, help="one of the commands above"
-    )
+    parser.add("COMMAND", "one of the commands above", choices=COMMAND_NAMES)
     parser.parse_args([arg for arg in args[:1] if arg != "--json"])
     raise UsageError("no command. See `keypoint-zoo --help`.")
 

@@ -22,6 +22,27 @@ class Parser(argparse.ArgumentParser):
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **{"allow_abbrev": False, **kwargs})
 
+    def add(self, usage: str, text: str, *, group: Any = None, **settings: Any) -> None:
+        """Add an argument, written as in the reference of the commands, with the text of its help.
+
+        ``--amp`` is a switch, unless it has ``choices``, and ``--out DIR`` takes a value. ``DATA``
+        is positional, and is passed as ``data``. A value in brackets may be left out. One before
+        ``...`` may be repeated, as may its option. Settings of ``add_argument`` override all this.
+        """
+        flag, _, value = usage.partition(" ") if usage.startswith("--") else ("", "", usage)
+        implied: dict[str, Any] = {}
+        if value.startswith("["):
+            value = value[1:-1]
+            implied["nargs"] = "*" if value.endswith(" ...") else "?"
+        elif value.endswith(" ..."):
+            implied = {"nargs": "+", "action": "extend", "default": []} if flag else {"nargs": "+"}
+        if metavar := value.removesuffix(" ..."):
+            implied["metavar"] = metavar
+        elif "choices" not in settings:
+            implied["action"] = "store_true"
+        name = flag or settings.pop("dest", metavar.lower())
+        (group or self).add_argument(name, help=text, **implied | settings)
+
     def error(self, message: str) -> NoReturn:
         end = "" if message.endswith(("?", ".")) else "."
         raise UsageError(f"{message}{end} See `{self.prog} --help`.")

@@ -20,54 +20,40 @@ model that has learned from crops gets them, of faces too. The result says in
 its metadata that it is synthetic. Animate people only with their consent.
 """
 
-import argparse
 from pathlib import Path
 from typing import Any
 
 from zoo.cli.output import SHARED_ARGUMENTS, CommandResult, UsageError, add_shared, notice
+from zoo.cli.parser import Parser
 from zoo.errors import OK, PARTIAL
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
     add_shared(parser, "ref")
-    parser.add_argument("source", metavar="SOURCE_IMAGE", type=Path, help="the image to animate")
-    parser.add_argument(
-        "driving",
-        metavar="DRIVING_VIDEO",
+    parser.add("SOURCE_IMAGE", "the image to animate", dest="source", type=Path)
+    parser.add(
+        "DRIVING_VIDEO",
+        "video, GIF or folder of images; for people, also a result of predict",
+        dest="driving",
         type=Path,
-        help="video, GIF or folder of images; for people, also a result of predict",
     )
-    parser.add_argument(
-        "--out",
-        required=True,
-        metavar="FILE",
-        type=Path,
-        help=".mp4 or .gif; .webm and .mov keep transparency",
+    parser.add(
+        "--out FILE", ".mp4 or .gif; .webm and .mov keep transparency", required=True, type=Path
     )
     mode = parser.add_mutually_exclusive_group()
-    mode.add_argument("--absolute", action="store_true", help="copy the driving poses")
-    mode.add_argument(
-        "--best-frame", action="store_true", help="relative to the frame closest to the image"
-    )
-    parser.add_argument(
-        "--reference-frame", type=int, metavar="N", help="relative to this frame, counted from 0"
-    )
-    parser.add_argument(
-        "--side-by-side", action="store_true", help="show image | driving frame | result"
-    )
-    parser.add_argument(
-        "--adapt-scale",
-        action="store_true",
-        help="scale the motion if the image's landmarks spread wider than the video's",
+    parser.add("--absolute", "copy the driving poses", group=mode)
+    parser.add("--best-frame", "relative to the frame closest to the image", group=mode)
+    parser.add("--reference-frame N", "relative to this frame, counted from 0", type=int)
+    parser.add("--side-by-side", "show image | driving frame | result")
+    parser.add(
+        "--adapt-scale", "scale the motion if the image's landmarks spread wider than the video's"
     )
     add_shared(parser, "--batch-size", default=8)
     add_shared(parser, "--crop", "--finder", "--subject", "--box")
     driving_box: dict[str, Any] = {"help": "follow the face or person in this part of the video"}
     parser.add_argument("--driving-box", **SHARED_ARGUMENTS["--box"] | driving_box)
-    parser.add_argument(
-        "--face-model", metavar="REF", help="crop both faces with this portrait model's face finder"
-    )
+    parser.add("--face-model REF", "crop both faces with this portrait model's face finder")
     layers = (*SHARED_ARGUMENTS["--layer"]["choices"], "subject")
     text = "what to write, of a model with layers: %(choices)s; default: render"
     add_shared(parser, "--layer", metavar="LAYER", choices=layers, help=text)

@@ -32,7 +32,6 @@ arenas under one camera, and zones in them. It saves them to that file, for
 No image or label leaves this machine. Press Ctrl-C when you have finished.
 """
 
-import argparse
 import itertools
 import os
 import zlib
@@ -47,6 +46,7 @@ from registry.limits import MAX_PROPOSED_FRAMES, refuse_above
 from registry.runtime import shell
 from registry.wording import format_count
 from zoo.cli.output import CommandResult, UsageError, add_shared, notice, refuse_options
+from zoo.cli.parser import Parser
 
 if TYPE_CHECKING:
     from zoo.results.result_files import ResultFiles
@@ -56,39 +56,28 @@ USUAL_PORTS = range(20_000, 30_000)  # below those that systems hand out
 Serve = Callable[[Path, Any, Path], None]
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
-    parser.add_argument(
-        "data",
-        metavar="DATA",
-        help="dataset made by `keypoint-zoo prepare`, or a result of `predict`; "
+    parser.add(
+        "DATA",
+        "dataset made by `keypoint-zoo prepare`, or a result of `predict`; "
         "with --regions, a recording",
     )
-    parser.add_argument(
-        "--points",
-        default="",
-        metavar="A,B,...",
-        help="names of the body parts, with commas and no spaces between them; not needed if "
+    parser.add(
+        "--points A,B,...",
+        "names of the body parts, with commas and no spaces between them; not needed if "
         "some are already placed",
+        default="",
     )
-    parser.add_argument(
-        "--labels",
-        metavar="FILE",
-        help="import labels or results of any format; labelled frames are not changed",
+    parser.add(
+        "--labels FILE", "import labels or results of any format; labelled frames are not changed"
     )
-    parser.add_argument("--model", metavar="REF", help="show the predictions of this model")
-    parser.add_argument(
-        "--frames",
-        type=int,
-        metavar="N",
-        help="number of frames to propose (default: 10, or up to 50 of a result)",
+    parser.add("--model REF", "show the predictions of this model")
+    parser.add(
+        "--frames N", "number of frames to propose (default: 10, or up to 50 of a result)", type=int
     )
-    parser.add_argument(
-        "--video", metavar="PATH", help="the video or folder of a result, if it has been moved"
-    )
-    parser.add_argument(
-        "--regions", metavar="FILE", help="draw regions on a recording, and save them to this file"
-    )
+    parser.add("--video PATH", "the video or folder of a result, if it has been moved")
+    parser.add("--regions FILE", "draw regions on a recording, and save them to this file")
     add_shared(parser, "--port", "--no-browser", "--device")
 
 

@@ -1,10 +1,10 @@
 """Generate a package's model card, without uploading it."""
 
-import argparse
 from pathlib import Path
 from typing import Any
 
 from zoo.cli.output import CommandResult
+from zoo.cli.parser import Parser
 from zoo.package import schema
 from zoo.package.card_edits import get_user_notes, keep_custom_keys
 from zoo.package.reader import Package, manifest_with_card, open_package
@@ -12,14 +12,10 @@ from zoo.package.strict_json import canonical_json
 from zoo.package.writer import find_stale_folders, recover, write_package
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("folder", metavar="DIR", help="the package")
-    parser.add_argument(
-        "--write",
-        action="store_true",
-        help="write it into the package, keeping notes and added keys",
-    )
+    parser.add("DIR", "the package", dest="folder")
+    parser.add("--write", "write it into the package, keeping notes and added keys")
 
 
 def run(folder: str, write: bool) -> CommandResult:

@@ -7,16 +7,16 @@ the frames that are marked as empty.
 Lists what is missing from the official release, and the configs this affects.
 """
 
-import argparse
 from pathlib import Path
 
 from zoo.cli.output import CommandResult, format_table
+from zoo.cli.parser import Parser
 from zoo.errors import FAILED, OK
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("folder", metavar="DIR", help="the prepared dataset")
+    parser.add("DIR", "the prepared dataset", dest="folder")
 
 
 def run(folder: str) -> CommandResult:

@@ -15,70 +15,49 @@ and a panel of each run. Repeat the command after an interruption: finished runs
 are kept.
 """
 
-import argparse
 from collections.abc import Sequence
 from typing import Any
 
 from zoo.cli.output import CommandResult, add_out_folder, add_shared, notice, terminal_width
+from zoo.cli.parser import Parser
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
-    parser.add_argument(
-        "configs",
-        nargs="*",
-        metavar="CONFIG",
-        help="names or files of configs (default: the three papers' methods)",
+    parser.add(
+        "[CONFIG ...]",
+        "names or files of configs (default: the three papers' methods)",
+        dest="configs",
     )
-    parser.add_argument(
-        "--data",
-        metavar="DATA",
-        help="a prepared set, video, folder or config with the data of all runs",
-    )
-    parser.add_argument(
-        "--labels",
-        metavar="FILE",
-        help="keypoints in some frames of DATA; the last 30 %% of the labelled clips are kept "
+    parser.add("--data DATA", "a prepared set, video, folder or config with the data of all runs")
+    parser.add(
+        "--labels FILE",
+        "keypoints in some frames of DATA; the last 30 %% of the labelled clips are kept "
         "out of the training, and all runs are scored on them",
     )
-    parser.add_argument(
-        "--poses",
-        metavar="FILE",
-        help="the unpaired poses that KeypointGAN learns from (default: the labels of the "
+    parser.add(
+        "--poses FILE",
+        "the unpaired poses that KeypointGAN learns from (default: the labels of the "
         "training clips)",
     )
-    parser.add_argument(
-        "--ablate",
-        nargs="*",
-        default=False,
-        metavar="PART",
-        help="also train each config without each of these parts (default: all that it has): "
+    parser.add(
+        "--ablate [PART ...]",
+        "also train each config without each of these parts (default: all that it has): "
         "background, mask, skeleton, appearance, flow",
+        default=False,
     )
-    parser.add_argument(
-        "--switch",
+    parser.add(
+        "--switch KEY=VALUE ...",
+        "also train each config with each of these changes alone, for the same steps",
         dest="switches",
-        action="extend",
-        nargs="+",
-        default=[],
-        metavar="KEY=VALUE",
-        help="also train each config with each of these changes alone, for the same steps",
     )
-    parser.add_argument(
-        "--minutes", type=float, default=10.0, help="training time per run (default: 10)"
-    )
-    parser.add_argument(
-        "--grid",
-        action="extend",
-        nargs="+",
-        default=[],
-        metavar="KEY=A,B",
-        help="values to compare, such as train.lr=1e-3,3e-4; a single value applies to all runs; "
+    parser.add("--minutes MINUTES", "training time per run (default: 10)", type=float, default=10.0)
+    parser.add(
+        "--grid KEY=A,B ...",
+        "values to compare, such as train.lr=1e-3,3e-4; a single value applies to all runs; "
         "put a list in parentheses: (8,4),(16,8)",
     )
-    parser.add_argument(
-        "--seeds", type=int, default=1, help="runs of each combination (default: 1)"
-    )
+    parser.add("--seeds SEEDS", "runs of each combination (default: 1)", type=int, default=1)
     add_shared(parser, "--cfg-options")
     add_out_folder(parser, "work_dirs/compare")
     add_shared(parser, "--launcher", "--device", "--precision")

@@ -8,7 +8,6 @@ With --config, it tries which parts fit each slot of that config, or only the
 slot that you name (model.decoder). Nothing is downloaded or trained.
 """
 
-import argparse
 import re
 import shutil
 import textwrap
@@ -23,6 +22,7 @@ from registry.roles import ROLES
 from zoo.catalog.config_search import find_configs_with
 from zoo.catalog.index import all_entries
 from zoo.cli.output import CommandResult, UsageError
+from zoo.cli.parser import Parser
 
 # patterns of the line breaks to keep in these sections; all other text is wrapped
 LINE_BREAKS = {"Shapes": r"\n(?=\()", "Raises": r"\n(?=\w+: )", "Example": r"\n"}
@@ -36,17 +36,14 @@ SHAPE_SYMBOLS = {
 }
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
-    parser.add_argument(
-        "name",
-        nargs="?",
-        metavar="ROLE|NAME",
-        help="a role (encoders) or a component (encoders/unet); default: all roles",
+    parser.add(
+        "[ROLE|NAME]",
+        "a role (encoders) or a component (encoders/unet); default: all roles",
+        dest="name",
     )
-    parser.add_argument(
-        "--config", metavar="CONFIG", help="list the parts that fit this config, or one slot of it"
-    )
+    parser.add("--config CONFIG", "list the parts that fit this config, or one slot of it")
 
 
 def run(name: str | None = None, config: str | None = None) -> CommandResult:

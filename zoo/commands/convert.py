@@ -5,24 +5,23 @@
 #sha256=DIGEST, which the download must then match.
 """
 
-import argparse
 import tempfile
 from pathlib import Path
 from typing import Any
 
 from zoo.cli.output import CommandResult, UsageError, add_shared
+from zoo.cli.parser import Parser
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("source", metavar="SOURCE", help="the official code that wrote the file")
-    text = "the official checkpoint: a path, a URL or hf:OWNER/REPO/FILE"
-    parser.add_argument("file", metavar="FILE", help=text)
-    parser.add_argument("--out", metavar="DIR", help="the package to write")
+    parser.add("SOURCE", "the official code that wrote the file")
+    parser.add("FILE", "the official checkpoint: a path, a URL or hf:OWNER/REPO/FILE")
+    parser.add("--out DIR", "the package to write")
     add_shared(parser, "--install")
-    parser.add_argument("--config", help="config file or zoo entry of the same model")
-    parser.add_argument("--license", help="licence of the weights: apache-2.0, other ...")
-    parser.add_argument("--license-text", metavar="FILE", help="the text of the licence")
+    parser.add("--config CONFIG", "config file or zoo entry of the same model")
+    parser.add("--license LICENSE", "licence of the weights: apache-2.0, other ...")
+    parser.add("--license-text FILE", "the text of the licence")
 
 
 def run(

@@ -22,20 +22,18 @@ A model with a detector of animals is adapted to whole frames instead, unless
 with the config named_frames.
 """
 
-import argparse
 import os
 from collections.abc import Sequence
 from typing import Any
 
 from zoo.cli.output import CommandResult, add_out_folder, add_shared, notice
+from zoo.cli.parser import Parser
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("teacher", metavar="REF", help="the model that teaches")
-    parser.add_argument(
-        "data", metavar="DATA", help="folder of images, video, or dataset made by `prepare`"
-    )
+    parser.add("REF", "the model that teaches", dest="teacher")
+    parser.add("DATA", "folder of images, video, or dataset made by `prepare`")
     add_out_folder(parser, "work_dirs/distilled")
     add_shared(parser, "--subject", "--cfg-options", "--device", "--precision")
 

@@ -6,18 +6,19 @@ and the cached backbones. That text can be pasted into a bug report: it holds
 no token, and no user name in its paths.
 """
 
-import argparse
 from dataclasses import asdict
 
 from zoo.cli.output import CommandResult, UsageError, add_shared, format_table, notice
+from zoo.cli.parser import Parser
 from zoo.errors import FAILED, OK
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
-    text = "also search this folder for temporary files of killed commands"
-    parser.add_argument("folder", metavar="DIR", nargs="?", help=text)
-    parser.add_argument("--fix", action="store_true", help="remove the leftover files")
+    parser.add(
+        "[DIR]", "also search this folder for temporary files of killed commands", dest="folder"
+    )
+    parser.add("--fix", "remove the leftover files")
     add_shared(parser, "--device")
 
 

@@ -13,7 +13,6 @@ that find a head, and the configs named *_warp, *_subject or *_clip render at
 the image's size; only they take --box, which chooses among several heads.
 """
 
-import argparse
 import re
 from collections.abc import Sequence
 from typing import Any
@@ -26,21 +25,17 @@ from zoo.cli.output import (
     notice,
     refuse_options,
 )
+from zoo.cli.parser import Parser
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
     add_shared(parser, "ref")
-    parser.add_argument("inputs", nargs="+", metavar="INPUT", help="image, folder or video")
-    parser.add_argument(
-        "--move",
-        action="extend",
-        nargs="+",
-        default=[],
-        metavar="K:X,Y",
-        help="landmark K, a number or a name, to the right by X and down by Y pixels",
+    parser.add("INPUT ...", "image, folder or video", dest="inputs")
+    parser.add(
+        "--move K:X,Y ...", "landmark K, a number or a name, to the right by X and down by Y pixels"
     )
-    parser.add_argument("--out", metavar="FILE", help="the reconstructed image, .png")
+    parser.add("--out FILE", "the reconstructed image, .png")
     add_shared(parser, "--port", "--no-browser", "--box", "--crop", "--subject")
     layers = (*SHARED_ARGUMENTS["--layer"]["choices"], "subject", "all")
     text = "what to write, of a model with layers: %(choices)s; default: render"

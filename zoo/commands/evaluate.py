@@ -24,7 +24,6 @@ generated. The first call writes that program's inputs to DIR, and the second
 scores its outputs there.
 """
 
-import argparse
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -38,75 +37,47 @@ from zoo.cli.output import (
     refuse_options,
     terminal_width,
 )
+from zoo.cli.parser import Parser
 from zoo.reports.paper_tables import paper_tables
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
-    parser.add_argument(
-        "ref",
-        nargs="?",
-        metavar="REF",
-        help=f"{REF_HELP}; or a config, before its model; or predicted keypoints, with --labels; "
+    parser.add(
+        "[REF]",
+        f"{REF_HELP}; or a config, before its model; or predicted keypoints, with --labels; "
         "or an animation, with --clip",
     )
-    parser.add_argument("model", nargs="?", metavar="MODEL", help="the model, if REF is a config")
-    parser.add_argument("--checkpoint", metavar="REF", help="another way to give MODEL")
-    parser.add_argument(
-        "--data",
-        metavar="DATA",
-        help="a prepared set with labels; or a config, whose data are used",
+    parser.add("[MODEL]", "the model, if REF is a config")
+    parser.add("--checkpoint REF", "another way to give MODEL")
+    parser.add("--data DATA", "a prepared set with labels; or a config, whose data are used")
+    parser.add("--without-labels", "compute label-free scores, which also work on training images")
+    parser.add(
+        "--protocol CONFIG[:METRIC] ...",
+        "score as this config does, or with every applicable protocol (all)",
     )
-    parser.add_argument(
-        "--without-labels",
-        action="store_true",
-        help="compute label-free scores, which also work on training images",
+    parser.add(
+        "--landmark-cache DIR", "store each image's landmarks here, for other metrics or to resume"
     )
-    parser.add_argument(
-        "--protocol",
-        action="extend",
-        nargs="+",
-        default=[],
-        metavar="CONFIG[:METRIC]",
-        help="score as this config does, or with every applicable protocol (all)",
-    )
-    parser.add_argument(
-        "--landmark-cache",
-        metavar="DIR",
-        help="store each image's landmarks here, for other metrics or to resume",
-    )
-    parser.add_argument(
-        "--predictions", metavar="DIR", help="score the generated images here; REF is a config"
-    )
-    parser.add_argument(
-        "--labels", metavar="FILE", help="score the keypoints in the file REF against these"
-    )
-    parser.add_argument(
-        "--sigmas",
-        nargs="+",
-        type=float,
-        metavar="SIGMA",
-        help="tolerances of OKS: one for all, or one per labelled keypoint; default: COCO's for "
+    parser.add("--predictions DIR", "score the generated images here; REF is a config")
+    parser.add("--labels FILE", "score the keypoints in the file REF against these")
+    parser.add(
+        "--sigmas SIGMA ...",
+        "tolerances of OKS: one for all, or one per labelled keypoint; default: COCO's for "
         "its keypoints, else 0.1",
+        action="store",
+        default=None,
+        type=float,
     )
-    parser.add_argument("--clip", metavar="CLIP", help="score the animation REF against this")
-    parser.add_argument(
-        "--picture", metavar="FILE", help="the animated image; default: the first frame of --clip"
+    parser.add("--clip CLIP", "score the animation REF against this")
+    parser.add("--picture FILE", "the animated image; default: the first frame of --clip")
+    parser.add(
+        "--judge MODEL",
+        "finds named points for --clip; default: named-person-v2; faces: keypointgan-faces",
     )
-    parser.add_argument(
-        "--judge",
-        metavar="MODEL",
-        help="finds named points for --clip; default: named-person-v2; faces: keypointgan-faces",
-    )
-    parser.add_argument("--table", metavar="PAPER:N", help="also print this table of a paper")
+    parser.add("--table PAPER:N", "also print this table of a paper")
     add_shared(parser, "--cfg-options")
-    parser.add_argument(
-        "--json",
-        nargs="?",
-        const=True,
-        metavar="FILE",
-        help="print one JSON document, or write it to FILE",
-    )
+    parser.add("--json [FILE]", "print one JSON document, or write it to FILE", const=True)
     add_shared(parser, "--launcher", "--device")
 
 

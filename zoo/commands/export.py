@@ -4,27 +4,23 @@ The file holds the network that finds the landmarks. For a model from fit, it
 takes square crops around one animal: the detector of animals is left out.
 """
 
-import argparse
 from pathlib import Path
 from typing import Any
 
 from zoo.cli.output import CommandResult, add_shared
+from zoo.cli.parser import Parser
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
     add_shared(parser, "ref")
-    parser.add_argument(
-        "--format", required=True, choices=("onnx", "torch_export"), help="file format"
-    )
-    parser.add_argument(
-        "--out", required=True, metavar="FILE", help="the file to write: .onnx or .pt2"
-    )
-    parser.add_argument(
+    parser.add("--format", "file format", required=True, choices=("onnx", "torch_export"))
+    parser.add("--out FILE", "the file to write: .onnx or .pt2", required=True)
+    parser.add(
         "--part",
+        "detector (default) finds the landmarks of an image; renderer draws images",
         choices=("detector", "renderer"),
         default="detector",
-        help="detector (default) finds the landmarks of an image; renderer draws images",
     )
 
 

@@ -26,13 +26,13 @@ one in a copy of such a file (--config). Options never change the recipe: choose
 the ensemble with --config named_ensemble_v2 to give it its own options.
 """
 
-import argparse
 import math
 import os
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from zoo.cli.output import CommandResult, add_out_folder, add_shared, format_table, notice
+from zoo.cli.parser import Parser
 
 if TYPE_CHECKING:
     from zoo.fewshot.evaluation.report import FitResult
@@ -40,34 +40,28 @@ if TYPE_CHECKING:
 MAX_LISTED_SUSPECTS = 5
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("data", metavar="DATA", help="dataset made by `keypoint-zoo prepare`")
-    parser.add_argument(
-        "--labels",
-        metavar="FILE",
-        help="keypoints of some of its frames, in any format of labels or results; default: "
+    parser.add("DATA", "dataset made by `keypoint-zoo prepare`")
+    parser.add(
+        "--labels FILE",
+        "keypoints of some of its frames, in any format of labels or results; default: "
         "DATA/points.csv, or else those in the dataset",
     )
-    parser.add_argument(
-        "--init",
-        metavar="REF",
-        help="continue from a model of `fit`, also if keypoints were added, renamed or removed",
+    parser.add(
+        "--init REF",
+        "continue from a model of `fit`, also if keypoints were added, renamed or removed",
     )
     add_out_folder(parser, "work_dirs/named")
-    parser.add_argument(
-        "--minutes",
+    parser.add(
+        "--minutes N",
+        "train for this long in all; default: by the number of labels and the device",
         type=float,
-        metavar="N",
-        help="train for this long in all; default: by the number of labels and the device",
     )
-    parser.add_argument(
-        "--plan", metavar="FILE", help="repeat the steps in the plan.json of another run"
-    )
-    parser.add_argument(
-        "--config",
-        metavar="FILE",
-        help="the recipe, which names every part and its training (default: named_student "
+    parser.add("--plan FILE", "repeat the steps in the plan.json of another run")
+    parser.add(
+        "--config FILE",
+        "the recipe, which names every part and its training (default: named_student "
         "or named_ensemble_v2, by the data)",
     )
     add_shared(parser, "--cfg-options", "--device", "--precision")

@@ -7,30 +7,24 @@ size. So does fomm-faces-flow, which finds a face and needs only one picture.
 Only they take --box.
 """
 
-import argparse
 from typing import Any
 
 from zoo.cli.output import CommandResult, add_shared, notice
+from zoo.cli.parser import Parser
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
     add_shared(parser, "ref")
-    parser.add_argument("clip", metavar="CLIP", help="video, GIF, folder of images or one image")
-    parser.add_argument(
-        "--out", required=True, metavar="FILE", help=".mp4 or .gif; with --layer all, .png"
+    parser.add("CLIP", "video, GIF, folder of images or one image")
+    parser.add("--out FILE", ".mp4 or .gif; with --layer all, .png", required=True)
+    parser.add("--frames N", "to predict (10)", type=int, default=10)
+    parser.add(
+        "--fps FPS", "frames per second of the clip; default: by its timestamps, or 25", type=float
     )
-    parser.add_argument("--frames", type=int, default=10, metavar="N", help="to predict (10)")
-    parser.add_argument(
-        "--fps", type=float, help="frames per second of the clip; default: by its timestamps, or 25"
-    )
-    parser.add_argument(
-        "--condition",
-        metavar="VALUE",
-        help="a class such as an action, or numbers, if the model takes one",
-    )
+    parser.add("--condition VALUE", "a class such as an action, or numbers, if the model takes one")
     add_shared(parser, "--box")
-    parser.add_argument("--no-border", dest="border", action="store_false", help="draw no borders")
+    parser.add("--no-border", "draw no borders", dest="border", action="store_false")
     text = "all: one picture, with the landmarks, mask and foreground in rows"
     add_shared(parser, "--layer", choices=("render", "all"), help=text)
     add_shared(parser, "--device")

@@ -5,17 +5,17 @@ tables as a page, as Markdown and as JSON. Models already in it are kept:
 name only those to add, or to score again.
 """
 
-import argparse
 from collections.abc import Sequence
 from pathlib import Path
 
 from zoo.cli.output import REF_HELP, CommandResult, add_out_folder, format_table, notice
+from zoo.cli.parser import Parser
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("data", metavar="DATA", help="a config (a file or a name)")
-    parser.add_argument("refs", nargs="+", metavar="REF", help=REF_HELP)
+    parser.add("DATA", "a config (a file or a name)")
+    parser.add("REF ...", REF_HELP, dest="refs")
     add_out_folder(parser, "work_dirs/leaderboard")
 
 

@@ -7,7 +7,6 @@ A pattern or a filter gives one row per entry, those with weights first; "*"
 gives all. --json always gives every matching entry. For scores, see info.
 """
 
-import argparse
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
@@ -17,6 +16,7 @@ from zoo.catalog.entry import BUILTIN_PROVIDER, KINDS, Entry, Method
 from zoo.catalog.index import all_methods, find_entry
 from zoo.catalog.subjects import SYNONYMS
 from zoo.cli.output import CommandResult, add_shared, format_table, notice
+from zoo.cli.parser import Parser
 from zoo.models import listing
 
 WIDTH = 100
@@ -27,22 +27,20 @@ HINT = (
 )
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
-    parser.add_argument(
-        "pattern",
-        nargs="*",
-        metavar="PATTERN",
-        help="glob pattern of names, such as 'fomm-*', or a word, such as faces, bbc or forecast",
+    parser.add(
+        "[PATTERN ...]",
+        "glob pattern of names, such as 'fomm-*', or a word, such as faces, bbc or forecast",
     )
     for name in ("method", "exclude", "task", "dataset", "license", "architecture"):
         subject = "names to leave out" if name == "exclude" else f"the {name}"
         text = f"a pattern of {subject}; may be repeated"
         parser.add_argument(f"--{name}", action="append", metavar="PATTERN", help=text)
-    text = f"one of {', '.join(SYNONYMS)}; may be repeated"
-    parser.add_argument("--subject", action="append", help=text)
-    text = "only entries that have weights"
-    parser.add_argument("--pretrained", action="store_true", default=None, help=text)
+    parser.add(
+        "--subject SUBJECT", f"one of {', '.join(SYNONYMS)}; may be repeated", action="append"
+    )
+    parser.add("--pretrained", "only entries that have weights", default=None)
     add_shared(parser, "--namespace")
 
 

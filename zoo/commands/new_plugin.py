@@ -5,7 +5,6 @@ distribution with the component encoders/acme/convnext, a config that trains it,
 a zoo entry, a backbone, a detector and a tracker for fit, and tests.
 """
 
-import argparse
 import json
 import re
 from pathlib import Path
@@ -13,6 +12,7 @@ from pathlib import Path
 from registry.io.atomic import translate_disk_errors
 from registry.runtime import shell
 from zoo.cli.output import CommandResult, UsageError
+from zoo.cli.parser import Parser
 from zoo.package.writer import staging_folder
 
 # the files of the template (examples/plugin of a checkout), without its trained model
@@ -38,10 +38,10 @@ GIT_ATTRIBUTES = """\
 """
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("name", metavar="NAME", help="prefix of all its names, such as acme")
-    parser.add_argument("--out", metavar="DIR", help="default: keypoint-zoo-NAME")
+    parser.add("NAME", "prefix of all its names, such as acme")
+    parser.add("--out DIR", "default: keypoint-zoo-NAME")
 
 
 def run(name: str, out: str | None = None) -> CommandResult:

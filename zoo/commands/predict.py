@@ -30,101 +30,69 @@ from pathlib import Path
 from typing import Any
 
 from zoo.cli.output import REF_HELP, CommandResult, add_shared, notice
+from zoo.cli.parser import Parser
 from zoo.errors import OK, PARTIAL, AmbiguousReferenceError, UnknownEntryError
 from zoo.formatting import to_json
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("ref", metavar="REF", help=f"the model: {REF_HELP}")
-    parser.add_argument(
-        "inputs", nargs="+", metavar="INPUT", help="image, folder, video, or prepared set"
-    )
-    parser.add_argument("--out", required=True, metavar="DIR", help="folder for the results")
+    parser.add("REF", f"the model: {REF_HELP}")
+    parser.add("INPUT ...", "image, folder, video, or prepared set", dest="inputs")
+    parser.add("--out DIR", "folder for the results", required=True)
     add_shared(parser, "--crop", "--finder", "--subject")
-    parser.add_argument(
-        "--individuals",
+    parser.add(
+        "--individuals N",
+        "the most animals that a frame shows, if you know it",
         type=int,
         dest="num_individuals",
-        metavar="N",
-        help="the most animals that a frame shows, if you know it",
     )
-    parser.add_argument(
-        "--identities",
-        metavar="FILE",
-        help="labels that name the individuals in some frames; the tracks then follow them, and "
+    parser.add(
+        "--identities FILE",
+        "labels that name the individuals in some frames; the tracks then follow them, and "
         "bear these names",
     )
-    parser.add_argument(
-        "--regions",
-        metavar="FILE",
-        help="track only in these regions, such as arenas, and measure these zones; draw "
+    parser.add(
+        "--regions FILE",
+        "track only in these regions, such as arenas, and measure these zones; draw "
         "them with `keypoint-zoo annotate VIDEO --regions FILE`",
     )
-    parser.add_argument(
-        "--frames",
-        type=_parse_frames,
-        metavar="START:STOP[:STEP]",
-        help="predict only these frames, counted from 0 and without STOP, as in 300:900, 300: "
+    parser.add(
+        "--frames START:STOP[:STEP]",
+        "predict only these frames, counted from 0 and without STOP, as in 300:900, 300: "
         "or ::5 for every fifth",
+        type=_parse_frames,
     )
-    parser.add_argument(
-        "--flow-interval",
-        type=int,
-        metavar="N",
-        help="run a slow model on every Nth frame of a video, and between them only where optical "
+    parser.add(
+        "--flow-interval N",
+        "run a slow model on every Nth frame of a video, and between them only where optical "
         "flow cannot carry the points; 1 is every frame; default: the model's own",
+        type=int,
     )
-    parser.add_argument(
-        "--format",
-        action="extend",
-        nargs="+",
-        default=[],
-        dest="formats",
-        metavar="FORMAT",
-        help="also write these formats, listed above",
-    )
-    parser.add_argument(
-        "--masks", action="store_true", help="also write NAME_masks, with a PNG file for each frame"
-    )
-    parser.add_argument(
+    parser.add("--format FORMAT ...", "also write these formats, listed above", dest="formats")
+    parser.add("--masks", "also write NAME_masks, with a PNG file for each frame")
+    parser.add(
         "--cutout",
+        "also write NAME_cutout, the subject on a transparent background; default: webm",
         nargs="?",
         const="webm",
         choices=("webm", "mov", "png"),
-        help="also write NAME_cutout, the subject on a transparent background; default: webm",
     )
-    parser.add_argument(
-        "--fps",
+    parser.add(
+        "--fps RATE",
+        "frames per second of inputs without timestamps: folders, TIFF stacks, raw streams",
         type=float,
-        metavar="RATE",
-        help="frames per second of inputs without timestamps: folders, TIFF stacks, raw streams",
     )
-    parser.add_argument(
-        "--smooth", type=int, default=0, metavar="N", help="median over N frames of a video"
-    )
-    parser.add_argument(
-        "--fill-gaps",
+    parser.add("--smooth N", "median over N frames of a video", type=int, default=0)
+    parser.add(
+        "--fill-gaps N",
+        "interpolate points that are missing for up to N frames, and mark them",
         type=int,
         default=0,
-        metavar="N",
-        help="interpolate points that are missing for up to N frames, and mark them",
     )
-    parser.add_argument(
-        "--min-score",
-        type=float,
-        default=0.0,
-        metavar="S",
-        help="leave out points with a lower score",
-    )
-    parser.add_argument(
-        "--no-video", action="store_false", dest="video", help="write no overlay videos"
-    )
-    parser.add_argument(
-        "--amp",
-        action="store_true",
-        help="compute in bfloat16, on devices that support it natively",
-    )
+    parser.add("--min-score S", "leave out points with a lower score", type=float, default=0.0)
+    parser.add("--no-video", "write no overlay videos", action="store_false", dest="video")
+    parser.add("--amp", "compute in bfloat16, on devices that support it natively")
     add_shared(parser, "--batch-size", default=16)
     add_shared(parser, "--launcher", "--device", "--precision")
 

@@ -42,6 +42,7 @@ from zoo.cli.output import (
     notice,
     refuse_options,
 )
+from zoo.cli.parser import Parser
 from zoo.errors import FAILED, OK
 
 if TYPE_CHECKING:
@@ -57,70 +58,55 @@ SEARCH_MEMORY_ADVICE = (
 )
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
-    parser.add_argument(
-        "--list",
-        action="store_true",
-        help="list the datasets that can be prepared, and their sources",
-    )
-    parser.add_argument(
-        "name",
-        nargs="?",
-        metavar="NAME",
+    parser.add("--list", "list the datasets that can be prepared, and their sources")
+    parser.add(
+        "[NAME]",
+        "video for your own recordings; or a dataset or tool from --list, or flow",
         type=_refuse_path,
         choices=[*_dataset_names(), "flow"],
-        help="video for your own recordings; or a dataset or tool from --list, or flow",
     )
-    parser.add_argument(
-        "paths",
-        nargs="*",
-        metavar="PATH",
-        help="the videos, files or folders to read; for flow: CONFIG",
-    )
-    parser.add_argument("--out", metavar="DIR", help="output folder; default: data/NAME")
+    parser.add("[PATH ...]", "the videos, files or folders to read; for flow: CONFIG", dest="paths")
+    parser.add("--out DIR", "output folder; default: data/NAME")
     text = f"for the networks of video and flow: {SHARED_ARGUMENTS['--device']['help']}"
     add_shared(parser, "--device", help=text)
     datasets = parser.add_argument_group("datasets and videos")
-    datasets.add_argument(
-        "--raw", action="extend", nargs="+", metavar="PATH", help="another way to give PATH"
-    )
-    datasets.add_argument(
-        "--size", type=int, metavar="N", help="side of the stored images, in pixels"
-    )
-    datasets.add_argument(
+    parser.add("--raw PATH ...", "another way to give PATH", default=None, group=datasets)
+    parser.add("--size N", "side of the stored images, in pixels", type=int, group=datasets)
+    parser.add(
         "--fit",
+        "how images are made square; default: stretch",
         choices=("stretch", "pad", "crop"),
-        help="how images are made square; default: stretch",
+        group=datasets,
     )
-    datasets.add_argument(
-        "--workers", type=int, metavar="N", help="worker processes; default: one per usable core"
+    parser.add(
+        "--workers N", "worker processes; default: one per usable core", type=int, group=datasets
     )
-    datasets.add_argument(
-        "--set",
-        action="extend",
-        nargs="+",
-        metavar="KEY=VALUE",
-        help="options of the reader (see `keypoint-zoo components readers/NAME`); write a list "
+    parser.add(
+        "--set KEY=VALUE ...",
+        "options of the reader (see `keypoint-zoo components readers/NAME`); write a list "
         "as a,b or a,",
+        default=None,
+        group=datasets,
     )
-    datasets.add_argument(
-        "--regions", metavar="FILE", help="for video: the regions that `annotate --regions` draws"
+    parser.add(
+        "--regions FILE", "for video: the regions that `annotate --regions` draws", group=datasets
     )
     add_shared(datasets, "--finder", "--subject")
-    datasets.add_argument(
-        "--masks", metavar="DIR", help="for video: your own masks, as a PNG file for each frame"
+    parser.add(
+        "--masks DIR", "for video: your own masks, as a PNG file for each frame", group=datasets
     )
     add_shared(datasets, "--launcher", default=None)
     flow = parser.add_argument_group("flow")
-    flow.add_argument(
+    parser.add(
         "--estimator",
+        "dense inverse search (default), or RAFT: that of losses/flow_agreement if it has weights",
         choices=("dis", "raft_small", "raft_large"),
-        help="dense inverse search (default), or RAFT: that of losses/flow_agreement if it has "
-        "weights",
+        group=flow,
     )
-    flow.add_argument("--weights", help="for RAFT: torchvision (downloads once), or a file")
-    flow.add_argument("--data", metavar="FILE", help="use the data of this config")
+    parser.add("--weights WEIGHTS", "for RAFT: torchvision (downloads once), or a file", group=flow)
+    parser.add("--data FILE", "use the data of this config", group=flow)
     add_shared(flow, "--cfg-options", default=None)
 
 

@@ -11,40 +11,43 @@ its name loads them. Without OWNER/NAME and --out, no licence is needed and no
 other package is written. `pull NAME --uninstall` removes the weights.
 """
 
-import argparse
 import tempfile
 from pathlib import Path
 from typing import Any
 
 from zoo.cli.output import CommandResult, UsageError, add_shared, format_size, format_table, notice
+from zoo.cli.parser import Parser
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("work_dir", metavar="WORK_DIR", type=Path, help="folder of a run")
-    parser.add_argument(
-        "repo", metavar="OWNER/NAME", nargs="?", help="Hub repository; created if missing"
+    parser.add("WORK_DIR", "folder of a run", type=Path)
+    parser.add("[OWNER/NAME]", "Hub repository; created if missing", dest="repo")
+    parser.add(
+        "--license LICENSE",
+        "licence of the weights, such as apache-2.0; or other, with --license-text",
     )
-    text = "licence of the weights, such as apache-2.0; or other, with --license-text"
-    parser.add_argument("--license", help=text)
-    parser.add_argument("--license-text", metavar="FILE", type=Path, help="the text of the licence")
-    parser.add_argument("--name", help="name of the model; default: that of the repository")
-    parser.add_argument("--out", metavar="DIR", help="the package; default: WORK_DIR/package")
+    parser.add("--license-text FILE", "the text of the licence", type=Path)
+    parser.add("--name NAME", "name of the model; default: that of the repository")
+    parser.add("--out DIR", "the package; default: WORK_DIR/package")
     add_shared(parser, "--install")
-    parser.add_argument("--best", action="store_true", help="use best.pth instead of last.pth")
-    parser.add_argument("--half", action="store_true", help="store the weights as float16")
-    text = "copy a frozen backbone into the package, so that loading downloads nothing"
-    parser.add_argument("--embed-backbone", action="store_true", help=text)
-    parser.add_argument(
-        "--image", metavar="FILE", help="an image for the model card; it is downscaled"
+    parser.add("--best", "use best.pth instead of last.pth")
+    parser.add("--half", "store the weights as float16")
+    parser.add(
+        "--embed-backbone",
+        "copy a frozen backbone into the package, so that loading downloads nothing",
     )
-    parser.add_argument("--hardware", help="hardware it was trained on; default: from its log")
-    text = "create a public repository, or publish in one that exists"
-    parser.add_argument("--public", action="store_false", dest="private", default=None, help=text)
-    parser.add_argument("--tag", help="tag the commit")
-    parser.add_argument(
-        "--dry-run", action="store_true", help="write the package, but send nothing"
+    parser.add("--image FILE", "an image for the model card; it is downscaled")
+    parser.add("--hardware HARDWARE", "hardware it was trained on; default: from its log")
+    parser.add(
+        "--public",
+        "create a public repository, or publish in one that exists",
+        action="store_false",
+        dest="private",
+        default=None,
     )
+    parser.add("--tag TAG", "tag the commit")
+    parser.add("--dry-run", "write the package, but send nothing")
     add_shared(parser, "--device")
 
 

@@ -8,7 +8,6 @@ an entry on this machine, so that its name loads them. They must fit the
 entry's architecture. `pull NAME --uninstall` removes them.
 """
 
-import argparse
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -17,22 +16,21 @@ from zoo.catalog import index
 from zoo.catalog.entry import Entry
 from zoo.catalog.overview import pull_command
 from zoo.cli.output import CommandResult, add_shared, format_size, format_table, refuse_options
+from zoo.cli.parser import Parser
 from zoo.errors import NoWeightsError
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
     add_shared(parser, "ref")
-    parser.add_argument("--revision", help="branch, tag or commit")
-    parser.add_argument("--dest", metavar="DIR", help="also copy the package to this folder")
-    parser.add_argument("--force", action="store_true", help="fetch again even if cached")
-    text = "use the cache only"
-    parser.add_argument("--offline", action="store_true", default=None, help=text)
+    parser.add("--revision REVISION", "branch, tag or commit")
+    parser.add("--dest DIR", "also copy the package to this folder")
+    parser.add("--force", "fetch again even if cached")
+    parser.add("--offline", "use the cache only", default=None)
     add_shared(parser, "--namespace")
     group = parser.add_mutually_exclusive_group()
     add_shared(group, "--install")
-    text = "remove the weights installed under the name REF"
-    group.add_argument("--uninstall", action="store_true", help=text)
+    parser.add("--uninstall", "remove the weights installed under the name REF", group=group)
 
 
 def run(ref: str, uninstall: bool, **options: Any) -> CommandResult:

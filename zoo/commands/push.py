@@ -7,40 +7,45 @@ them, publishes the rest and exits with 1. `push DIR OWNER/NAME` replaces them.
 With KEYPOINT_ZOO_NAMESPACE=OWNER, a name without weights then loads from there.
 """
 
-import argparse
 from collections import Counter
 from typing import Any
 
 from zoo.cli.output import CommandResult, UsageError, format_size, format_table, notice
+from zoo.cli.parser import Parser
 from zoo.errors import FAILED, OK
 from zoo.models.installed import hub_namespace
 from zoo.models.listing import list_entries
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("folder", nargs="?", metavar="DIR", help="the package")
-    parser.add_argument(
-        "repo", nargs="?", metavar="OWNER/NAME", help="Hub repository; created if missing"
+    parser.add("[DIR]", "the package", dest="folder")
+    parser.add("[OWNER/NAME]", "Hub repository; created if missing", dest="repo")
+    parser.add(
+        "--all OWNER",
+        "instead, publish every entry with weights to this Hub user or organisation",
+        dest="owner",
     )
-    text = "instead, publish every entry with weights to this Hub user or organisation"
-    parser.add_argument("--all", dest="owner", metavar="OWNER", help=text)
     visibility = parser.add_mutually_exclusive_group()
-    text = "create a private repository, and refuse a public one; this is the default"
-    visibility.add_argument("--private", action="store_true", default=None, help=text)
-    text = "create a public repository, or publish in one that exists"
-    visibility.add_argument(
-        "--public", action="store_false", dest="private", default=None, help=text
+    parser.add(
+        "--private",
+        "create a private repository, and refuse a public one; this is the default",
+        default=None,
+        group=visibility,
     )
-    parser.add_argument("--tag", help="tag the commit")
-    parser.add_argument("--branch", help="commit to this branch instead of main")
-    parser.add_argument(
-        "--pr", action="store_true", dest="create_pr", help="open a pull request instead"
+    parser.add(
+        "--public",
+        "create a public repository, or publish in one that exists",
+        action="store_false",
+        dest="private",
+        default=None,
+        group=visibility,
     )
-    parser.add_argument("--message", help="summary line of the commit")
-    parser.add_argument(
-        "--dry-run", action="store_true", help="ask the Hub what would be sent, but send nothing"
-    )
+    parser.add("--tag TAG", "tag the commit")
+    parser.add("--branch BRANCH", "commit to this branch instead of main")
+    parser.add("--pr", "open a pull request instead", dest="create_pr")
+    parser.add("--message MESSAGE", "summary line of the commit")
+    parser.add("--dry-run", "ask the Hub what would be sent, but send nothing")
 
 
 def run(

@@ -4,17 +4,14 @@ The page is self-contained. It points out degenerate landmarks, and baselines
 that do as well as the model.
 """
 
-import argparse
-
 from zoo.cli.output import CommandResult, add_shared, notice
+from zoo.cli.parser import Parser
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
     add_shared(parser, "ref")
-    parser.add_argument(
-        "--out", metavar="FILE", help="the HTML file; default: report.html in the run's folder"
-    )
+    parser.add("--out FILE", "the HTML file; default: report.html in the run's folder")
     add_shared(parser, "--device")
 
 

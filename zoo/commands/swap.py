@@ -6,19 +6,17 @@ factorized-people, the models that find a head, and the configs named *_warp,
 *_subject or *_clip render each image at its size; only they take --box.
 """
 
-import argparse
 from typing import Any
 
 from zoo.cli.output import CommandResult, add_shared, notice
+from zoo.cli.parser import Parser
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
     add_shared(parser, "ref")
-    parser.add_argument(
-        "images", nargs="+", metavar="IMAGE", help="each is drawn in the pose of every other"
-    )
-    parser.add_argument("--out", required=True, metavar="FILE", help="the grid, .png")
+    parser.add("IMAGE ...", "each is drawn in the pose of every other", dest="images")
+    parser.add("--out FILE", "the grid, .png", required=True)
     add_shared(parser, "--box", "--crop", "--subject", "--device")
 
 

@@ -19,44 +19,36 @@ where it stopped. For several GPUs:
   torchrun --nproc_per_node=8 -m zoo train CONFIG
 """
 
-import argparse
 from collections.abc import Sequence
 from typing import Any
 
 from zoo.cli.output import CommandResult, add_shared, notice
+from zoo.cli.parser import Parser
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("config", metavar="CONFIG", help="name of a shipped config, or a file")
-    parser.add_argument(
-        "--work-dir", metavar="DIR", help="folder of the run; default: work_dirs/CONFIG"
+    parser.add("CONFIG", "name of a shipped config, or a file")
+    parser.add("--work-dir DIR", "folder of the run; default: work_dirs/CONFIG")
+    parser.add(
+        "--data DATA",
+        "a prepared set, video or folder to learn from; or a config, whose data are used",
     )
-    parser.add_argument(
-        "--data",
-        metavar="DATA",
-        help="a prepared set, video or folder to learn from; or a config, whose data are used",
-    )
-    parser.add_argument(
-        "--rehearse",
-        nargs="?",
+    parser.add(
+        "--rehearse [CLIPS]",
+        "make a short run on generated figures, or on this video or folder",
         const="",
-        metavar="CLIPS",
-        help="make a short run on generated figures, or on this video or folder",
     )
-    parser.add_argument(
-        "--resume",
-        nargs="?",
+    parser.add(
+        "--resume [CHECKPOINT]",
+        "continue from last.pth in the work dir, or from this checkpoint",
         const="auto",
-        metavar="CHECKPOINT",
-        help="continue from last.pth in the work dir, or from this checkpoint",
     )
-    parser.add_argument(
+    parser.add(
         "--download",
-        action="store_true",
-        help="accept the terms of Simplified Human3.6M, and fetch it if the config lacks it",
+        "accept the terms of Simplified Human3.6M, and fetch it if the config lacks it",
     )
-    parser.add_argument("--amp", action="store_true", help="autocast to bfloat16")
+    parser.add("--amp", "autocast to bfloat16")
     add_shared(parser, "--launcher", "--cfg-options", "--device", "--precision")
 
 

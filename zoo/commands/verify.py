@@ -1,17 +1,14 @@
 """Verify the checksums of an entry's files."""
 
-import argparse
-
 from zoo.cli.output import CommandResult, add_shared
+from zoo.cli.parser import Parser
 from zoo.errors import FAILED, OK
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
     add_shared(parser, "ref")
-    parser.add_argument(
-        "--deep", action="store_true", help="also compare the model's outputs with the stored ones"
-    )
+    parser.add("--deep", "also compare the model's outputs with the stored ones")
 
 
 def run(ref: str, deep: bool) -> CommandResult:

@@ -6,7 +6,6 @@ For a figure or a table of factorized, keypointgan or lee, it also gives the
 command that draws it: ``keypoint-zoo where keypointgan fig 9``.
 """
 
-import argparse
 import re
 from collections.abc import Sequence
 from pathlib import Path
@@ -14,6 +13,7 @@ from typing import Any, NamedTuple
 
 from registry.docstrings import iter_citations
 from zoo.cli.output import CommandResult
+from zoo.cli.parser import Parser
 from zoo.reports.paper_figures import FIGURES
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -35,17 +35,10 @@ class CodeCitation(NamedTuple):
         return KINDS.index(self.kind), [(not p.isdigit(), p.rjust(9)) for p in parts], self.code
 
 
-def arguments(parser: argparse.ArgumentParser) -> None:
+def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
-    parser.add_argument(
-        "paper", metavar="PAPER", help="short name of a paper: keypointgan, factorized, fomm ..."
-    )
-    parser.add_argument(
-        "place",
-        metavar="PLACE",
-        nargs="*",
-        help="2 or eq 2, fig 20, table 1, sec 5 (also 5.1 ...); default: all",
-    )
+    parser.add("PAPER", "short name of a paper: keypointgan, factorized, fomm ...")
+    parser.add("[PLACE ...]", "2 or eq 2, fig 20, table 1, sec 5 (also 5.1 ...); default: all")
 
 
 def run(paper: str, place: Sequence[str]) -> CommandResult:

@@ -1,16 +1,15 @@
 """Every argument is documented, and what commands print is laid out right."""
 
-import argparse
-
 from tests.support.cases import for_each
 from zoo.cli import main, output
 from zoo.cli.app import COMMAND_NAMES, _module
+from zoo.cli.parser import Parser
 from zoo.errors import NoWeightsError
 
 
 @for_each("command", COMMAND_NAMES)
 def test_every_argument_has_a_help_text(command):
-    parser = argparse.ArgumentParser()
+    parser = Parser()
     _module(command).arguments(parser)
     assert [action.dest for action in parser._actions if not action.help] == []
 

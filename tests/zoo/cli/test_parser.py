@@ -89,3 +89,21 @@ def test_what_is_right_is_parsed_as_ever():
     assert found.config == "c.py"
     assert (found.cfg_options, found.work_dir, found.jobs) == (["a.b=-1"], "x", -1)
     assert command_line().parse_args(["train", "--", "--odd.py"]).config == "--odd.py"
+
+
+def test_an_argument_is_added_as_the_reference_writes_it():
+    parser = Parser(prog="p")
+    for usage in ("DATA", "[MORE ...]", "--amp", "--out DIR", "--resume [FILE]", "--set K=V ..."):
+        parser.add(usage, "help")
+    parser.add("--fit", "help", choices=("pad", "crop"))
+
+    words = "a b c --amp --out d --resume --set x=1 y=2 --fit pad --set z=3"
+    assert vars(parser.parse_args(words.split())) == {
+        "data": "a",
+        "more": ["b", "c"],
+        "amp": True,
+        "out": "d",
+        "resume": None,
+        "set": ["x=1", "y=2", "z=3"],
+        "fit": "pad",
+    }
