@@ -66,7 +66,8 @@ def run(ref: str, device: str | None = None, **options: Any) -> CommandResult:
     from components.data.media.files import VIDEO_SUFFIXES, is_image
     from registry.runtime.device import use_device
     from registry.wording import format_count
-    from zoo.rendering.animate import AnimationResult, animate
+    from zoo.rendering.animate import animate
+    from zoo.rendering.animation_frames import AnimationResult
 
     source, driving = Path(options["source"]), Path(options["driving"])
     if source.suffix.lower() in set(VIDEO_SUFFIXES) - {".gif"} and is_image(driving):
