@@ -104,24 +104,22 @@ class Diagnostics:
                 "{name}: there seem to be more {subjects} than {limit} in {count} of {total} "
                 "frames. To keep the others, give their number {where}."
             )
-            finding = Finding(
+            self._note(
                 "surplus_individuals",
                 message,
-                "info",
-                name=self.name,
                 subjects=noun_of(self._chain.pose.model).many,
                 limit=self._chain.detection.num_individuals,
                 count=self._num_surplus,
                 total=self._num_frames,
                 where=where,
             )
-            self.doubt(finding, "more individuals than were expected")
+            self.problems += ("more individuals than were expected",)
         if self._has_several_faces:
             message = (
                 "{name}: there seem to be several faces, and this model returns one per image. "
                 "For the others, crop the images to one face each."
             )
-            write_line(Finding("several_faces", message, "info", name=self.name))
+            self._note("several_faces", message)
         scores, expected = scores[np.isfinite(scores)], self._min_mean_score
         needs_labels = bool(len(scores) and expected and scores.mean() < expected)
         if needs_labels:
@@ -133,30 +131,15 @@ class Diagnostics:
                 "proposes, then run `keypoint-zoo fit DATA --init MODEL`. MODEL is this model, and "
                 "DATA is the folder of its dataset, or a new folder."
             )
-            finding = Finding(
-                "needs_labels",
-                message,
-                "info",
-                name=self.name,
-                mean=mean,
-                least=least,
-                path=shell.quote(str(self._path)),
-            )
-            write_line(finding)
-        if len(scores) and not expected and (scores <= NOT_FOUND_SCORE).any():
+            path = shell.quote(str(self._path))
+            self._note("needs_labels", message, mean=mean, least=least, path=path)
+        if not expected and (num_missed := (scores <= NOT_FOUND_SCORE).sum()):
             message = (
                 "{name}: the model has not found its subject in {count} of {total} images, which "
                 "have no points."
             )
-            finding = Finding(
-                "subject_not_found",
-                message,
-                "info",
-                name=self.name,
-                count=(scores <= NOT_FOUND_SCORE).sum(),
-                total=len(scores),
-            )
-            self.doubt(finding, "the model has not found its subject in some frames")
+            self._note("subject_not_found", message, count=num_missed, total=len(scores))
+            self.problems += ("the model has not found its subject in some frames",)
         self._check_shape(hint)
         # Calibrated scores predict the error; brightness and contrast do not.
         if hint or not expected:
@@ -165,6 +148,9 @@ class Diagnostics:
             if describe_out_of_distribution(self.ood_remarks, self.name, hint):
                 self.problems += ("the frames look unlike those of the training",)
         return needs_labels
+
+    def _note(self, code: str, message: str, **values: Any) -> None:
+        write_line(Finding(code, message, "info", name=self.name, **values))
 
     def doubt(self, finding: Finding, problem: str) -> None:
         """Write a finding that makes the points doubtful, and add a few words to `problems`."""
