@@ -46,6 +46,7 @@ from zoo.training.labelled_images import (
     OVERSAMPLING,
     DetectorFrame,
     train_detector,
+    window_crops,
     write_frames,
     write_image_dataset,
 )
@@ -224,7 +225,7 @@ def _write_labelled_images(
     by_recording = defaultdict[SelfLabeller, list[DetectorFrame]](list)
     for number, (labeller, frame, labels) in enumerate(_label_frames(model, recordings)):
         assert labels.boxes is not None
-        own = _to_crops(labels.boxes).astype(np.float32)
+        own = window_crops(labels.boxes).astype(np.float32)
         found = Detections(own[:, :2], own[:, 2], np.ones_like(own[:, 2]))
         for row, crop in enumerate(labeller.detection.crop(frame, found)):
             assert crop.affine is not None
@@ -235,7 +236,7 @@ def _write_labelled_images(
         scale = min(OVERSAMPLING * detector.input_side / typical, 1.0)
         width, height = (max(round(scale * side), 1) for side in frame.image.shape[1::-1])
         reduced = resize_by_halving(frame.image, width, height)
-        by_recording[labeller].append(DetectorFrame(reduced, _to_crops(scale * labels.boxes)))
+        by_recording[labeller].append(DetectorFrame(reduced, window_crops(scale * labels.boxes)))
         sides += labels.boxes[:, 2].tolist()
     counts = np.array([len(frame.crops) for each in by_recording.values() for frame in each])
     count = f"{len(points)} {noun_of(model).many} in {len(counts)} frames"
@@ -264,11 +265,6 @@ def _write_labelled_images(
         "single": bool(np.mean(counts <= 1) >= SINGLE_SHARE),
     }
     write_json(folder / SUMMARY_FILE, summary)
-
-
-def _to_crops(boxes: Array) -> Array:
-    """Return centre x, centre y and side (N, 3) of square boxes (N, 4)."""
-    return np.column_stack((boxes[:, :2] + (boxes[:, 2:] - 1) / 2, boxes[:, 2]))
 
 
 class SelfLabeller:

@@ -15,6 +15,7 @@ from registry.config.sections import parse_section
 from registry.contract import Batch, Outputs, need
 from registry.data.loader import LazyDatasets, evenly_spaced, iter_batches
 from registry.errors import ConfigError
+from registry.evaluation.batch_loop import CopyLast
 from registry.evaluation.evaluator import evaluate
 from zoo.package.writer import staging_folder
 
@@ -80,14 +81,7 @@ class _StoredPredictions(nn.Module):
 
     def baselines(self, untrained: Any) -> dict[str, Any]:
         """Return the baseline that repeats the last context frame, for forecasts."""
-
-        def copy_last(batch: Batch) -> Outputs:
-            frames = need(batch, "frames")
-            last = frames[:, self.context - 1 : self.context]
-            steps = frames.shape[1] - self.context
-            return Outputs(frames=last.expand(-1, steps, -1, -1, -1))
-
-        return {"copy_last": copy_last} if self.context else {}
+        return {"copy_last": CopyLast(self.context)} if self.context else {}
 
     def infer(self, batch: Batch) -> Outputs:
         """Read the images of a batch."""

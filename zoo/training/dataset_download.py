@@ -21,6 +21,7 @@ from typing import Any, NamedTuple
 
 from mmengine.dist import all_gather_object, get_rank
 
+from registry.config.edits import walk
 from registry.errors import ConfigError
 from registry.io.atomic import ADVICE_BY_ERRNO, WriteError, rename_with_retry
 from registry.io.folders import claim_file
@@ -104,13 +105,10 @@ def fetch_missing_data(cfg: Mapping[str, Any], *, has_consent: bool) -> None:
 
 
 def _find_roots(node: Any, name: str) -> Iterator[Path]:
-    if isinstance(node, Mapping):
-        if node.get("type") == name and isinstance(node.get("root"), str):
-            yield Path(node["root"]).absolute()
-        node = list(node.values())
-    if isinstance(node, (list, tuple)):
-        for child in node:
-            yield from _find_roots(child, name)
+    for _, each in walk([node]):
+        is_dataset = isinstance(each, Mapping) and each.get("type") == name
+        if is_dataset and isinstance(each.get("root"), str):
+            yield Path(each["root"]).absolute()
 
 
 def _is_vacant(root: Path) -> bool:

@@ -36,6 +36,12 @@ class DetectorFrame(NamedTuple):
     poses: Sequence[Array] | Array = ()
 
 
+def window_crops(windows: Iterable[Sequence[float]]) -> Array:
+    """Return centre x, y and the longer side (N, 3) of windows (left, top, width, height)."""
+    boxes = np.array(list(windows), np.float64).reshape(-1, 4)
+    return np.column_stack((boxes[:, :2] + (boxes[:, 2:] - 1) / 2, boxes[:, 2:].max(axis=1)))
+
+
 def write_frames(
     frames: Iterable[DetectorFrame], names: Sequence[str], file: Path, scale: float = 1.0
 ) -> None:

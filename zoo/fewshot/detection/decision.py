@@ -39,12 +39,12 @@ from zoo.fewshot.detection.frames import (
     collect_frames,
     crops_around,
     crops_on_trunks,
-    window_crops,
 )
 from zoo.fewshot.detection.held_out import crops_are_better, held_out_boxes
 from zoo.fewshot.planning.config_options import MIN_FRAMES_FOR_UPRIGHT, is_upright
 from zoo.fewshot.planning.schedule import Schedule
 from zoo.fewshot.recipe import DETECTOR, PIXELS, Recipe
+from zoo.training.labelled_images import window_crops
 from zoo.training.labels.label_table import LABELS_FILE
 from zoo.training.presence import MAX_FRAMES, best_scores, calibrate_presence, erase_animals
 

@@ -180,12 +180,6 @@ def crops_on_trunks(poses: Sequence[Array]) -> Array:
     return np.column_stack((trunks, crops[:, 2] * max(reach / TRUNK_REACH, 1)))
 
 
-def window_crops(windows: Iterable[Crop]) -> Array:
-    """Return centre x, y and the longer side (N, 3) of windows (left, top, width, height)."""
-    boxes = np.array(list(windows), np.float64).reshape(-1, 4)
-    return np.column_stack((boxes[:, :2] + (boxes[:, 2:] - 1) / 2, boxes[:, 2:].max(axis=1)))
-
-
 def crop_prefix(store: FrameStore, key: FrameKey, frame: WholeFrame) -> str:
     """Return what the names of all crops of a whole frame begin with."""
     return f"{store.name(frame.views[0][0])}/{Path(key.name).stem}"

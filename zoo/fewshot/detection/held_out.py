@@ -42,11 +42,10 @@ from zoo.fewshot.detection.frames import (
     collect_frames,
     crop_prefix,
     iter_whole_frames,
-    window_crops,
 )
 from zoo.fewshot.evaluation.batch_predict import to_batch
 from zoo.fewshot.recipe import PIXELS
-from zoo.training.labelled_images import write_image_dataset
+from zoo.training.labelled_images import window_crops, write_image_dataset
 from zoo.training.labels.label_table import FrameId
 
 # in the folder of the trials

@@ -19,6 +19,7 @@ from registry.errors import ConfigError
 from registry.runtime.device import select_device, synchronize
 from registry.runtime.modules import to_channels_last
 from registry.runtime.precision import convert_network, select_precision
+from registry.runtime.process_state import use_threads
 from registry.runtime.progress import REFRESH_INTERVAL_S, progress_bar
 from registry.training.optim.optimizer import build_optimizer
 from registry.training.step import TrainModule, build_optim_wrapper, run_train_step
@@ -145,14 +146,9 @@ class Timing:
 
     @contextmanager
     def _as_worker(self) -> Iterator[None]:
-        threads = torch.get_num_threads()
         has_workers = self.num_workers > 1 and (self.maker.has_backbone or not self.maker.split)
-        torch.set_num_threads(1 if has_workers else threads)
-        try:
-            with torch.random.fork_rng(devices=[]):
-                yield
-        finally:
-            torch.set_num_threads(threads)
+        with use_threads(1 if has_workers else None), torch.random.fork_rng(devices=[]):
+            yield
 
 
 def time_call(function: Callable[[], Any]) -> float:
