@@ -20,7 +20,7 @@ from registry.instances import Detections
 from registry.thresholds import PredictThresholds
 from registry.type_aliases import Array
 from zoo.inference.chain.estimates import Estimates
-from zoo.inference.chain.left_right import Pairs
+from zoo.inference.chain.left_right import Pairs, choose_sides
 
 # In sides of a crop: the room around both poses in a view, and the largest that keeps its scale.
 MARGIN, MAX_VIEW = 0.25, 4
@@ -62,8 +62,9 @@ def carry_poses(
         return None
     peaks = np.full((len(frames), *first.peaks.shape), np.nan, np.float32)
     for row, partner in enumerate(partners):
-        ends = np.stack((first.peaks[row, :, 0], last.peaks[partner, :, 0]))
         side = float(max(first.sides[row], last.sides[partner]))
+        both = first.peaks[row], last.peaks[partner]
+        ends = np.stack([_separate_pairs(each, side, pairs) for each in both])
         if (points := _carry(frames, ends, side, thresholds, pairs)) is None:
             return None
         peaks[:, row, :, 0] = points
@@ -86,6 +87,17 @@ def near_poses(detections: Detections, ends: Sequence[Estimates] | None) -> Dete
         distances = np.linalg.norm(middles[:, None] - detections.centers, axis=-1)
         rows += match(np.nan_to_num(distances / found.sides[:, None], nan=np.inf), 1.0)[1].tolist()
     return detections[np.unique(rows)]
+
+
+def _separate_pairs(peaks: Array, side: float, pairs: Pairs) -> Array:
+    """Return the points (K, 3) among peaks (K, P, 3) that put a pair on two limbs, if any do.
+
+    Two points on one limb would glide across the body to their places in the other keyframe.
+    """
+    points: Array = peaks[:, 0].copy()
+    if pairs and np.isfinite(points[:, :2]).all():
+        points[np.array(pairs)] = choose_sides(peaks[None], side, pairs)[0]
+    return points
 
 
 def _carry(
