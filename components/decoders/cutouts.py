@@ -59,7 +59,7 @@ class Cutouts(WarpingDecoder):
     Shapes:
         source (B or 1, 3, H, W) of any size, Motion of ``motions/body_parts`` -> (B, 4, H, W), the
         colours and their opacity. ``encode`` also takes the `Parts`; without these, the whole
-        source is the first part.
+        source is the first part. With them, a fourth channel of the source is its opacity.
     Range:
         [0, 1]
     Source: none. Related: Balakrishnan et al., Synthesizing Images of Humans in Unseen Poses (2018)
@@ -182,11 +182,13 @@ def _cut_part(picture: Tensor, maps: Tensor, window: Tensor) -> Cutout | None:
     width, height = max(right - left, 1), max(bottom - top, 1)
     own_window = windows.of_box((left, top, width, height), picture)
     grid = windows.apply(own_window, plane(height, width, like=maps))[None]
-    colours = warp(picture, grid, padding="border")
+    colours, opacity = warp(picture, grid, padding="border").tensor_split([3], dim=1)
     maps = warp(maps[None], windows.apply(windows.invert(window), grid))
     alpha, known, is_own, is_behind = maps.split(1, dim=1)
-    colours = torch.lerp(push_pull(colours, known), colours, sharpen(is_own))
     alpha = sharpen(alpha)
+    if opacity.numel():  # the masks are coarse, and their rim must not hide what lies behind it
+        alpha, known = alpha * opacity, known * opacity.clamp_min(MIN_ALPHA)
+    colours = torch.lerp(push_pull(colours, known), colours, sharpen(is_own))
     return Cutout(torch.cat((alpha * colours, alpha, sharpen(is_behind)), dim=1), own_window)
 
 

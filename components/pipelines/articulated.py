@@ -264,18 +264,4 @@ class Articulated(RenderingPipeline):
         source = at_least_float32(source)
         opacity = source[:, 3:] if source.shape[1] == 4 else None
         parts = find_parts(source[:, :3], pose, opacity, adds_things=not self.training)
-        paint = Painter(self, source[:, :3], pose, parts, reveal)
-        if opacity is None:
-            return paint
-        # The opacity moves and is filled in as any colour is.
-        paint_opacity = Painter(self, opacity.expand(-1, 3, -1, -1), pose, parts)
-
-        def paint_both(new_pose: Landmarks) -> Outputs:
-            moved = paint_opacity(new_pose)
-            extra = {
-                "render_opacity": need(moved, "render")[:, :1],
-                "background_opacity": need(moved, "layers.background")[:, :1],
-            }
-            return replace(paint(new_pose), extra=extra)
-
-        return paint_both
+        return Painter(self, source, pose, parts, reveal)

@@ -49,6 +49,7 @@ from registry.protocols import (
     Predictor,
 )
 from registry.roles import PIPELINES
+from registry.runtime.allocator import release_freed_memory
 from registry.type_aliases import Array
 
 MIN_STATES = 2  # which show a motion
@@ -255,6 +256,7 @@ class PoseForecast(Articulated):
             )
         count = _count_frames(self.context, interval * stride)
         clips = torch.cat((frames[:, -count:-1], resize(last, frames.shape[-2:])[:, None]), dim=1)
+        del frames
         moments = np.arange(count) * interval * stride if times is None else times * self.frame_rate
         moments = moments[-clips.shape[1] :] - moments[-1]
         each = [
@@ -269,7 +271,8 @@ class PoseForecast(Articulated):
             )
             for clip, own in zip(clips, last.split(1))
         ]
-        yield from map(concatenate, zip(*each))
+        # Unlike `zip`, this lets go of a large picture's outputs before the next are drawn.
+        yield from map(lambda *outputs: concatenate(outputs), *each)
 
     def _iter_frames(
         self,
@@ -315,12 +318,12 @@ class PoseForecast(Articulated):
         holes = dilate(masks, round(MARGIN * crop_height))
         reveal = partial(context_background, clip[None], holes[None])
         source = read_whole(length - 1 - numbers[-1 - skipped] if skipped else 0)
+        release_freed_memory()  # of the networks, before a large picture needs it
         render = self._make_renderer(source, pose, reveal)
         for time, state in zip(times.tolist(), path):
             xy = state[None, :, :2] / _get_axis_scales(pose)
             moved = replace(pose, xy=xy, prob=None)
-            outputs = _continue_zoom(render(moved), moved.xy, zoom, time)
-            yield replace(outputs, render=need(outputs, "render").clamp(0, 1).to(clip))
+            yield _finish(_continue_zoom(render(moved), moved.xy, zoom, time), clip)
 
     def _predict_both_ways(self, states: Tensor, steps: int) -> Tensor:
         """Return the mean of the futures (steps, K, 3) of states and of their mirror image."""
@@ -338,6 +341,10 @@ class PoseForecast(Articulated):
             poses.append(pose)
             pose = finder.find_near(clip[earlier : earlier + 1], pose)
         return [each for each in (pose, *poses[::-1]) if each is not None]
+
+
+def _finish(outputs: Outputs, like: Tensor) -> Outputs:
+    return replace(outputs, render=need(outputs, "render").clamp_(0, 1).to(like))
 
 
 def _count_frames(states: int, spacing: float) -> int:

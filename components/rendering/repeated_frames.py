@@ -10,6 +10,7 @@ from registry.type_aliases import Array
 COMPARED_SIDE = 64
 NUM_CHANGED_PIXELS = 40  # those that change most; noise changes all of them a little
 MAX_REPEAT_CHANGE = 0.15  # of the usual change, which compression leaves between equal frames
+MAX_LONE_CHANGE = 0.05  # the same for the only repeat of a clip
 MAX_SHOWINGS = 3  # of one frame
 USUAL_QUANTILE = 0.75  # of the changes, which is that of a new frame even then
 
@@ -25,11 +26,13 @@ def skip_repeats(clip: Tensor, times: Array, least: int) -> tuple[list[int], Arr
     small = torch.cat([shrink(frame[None].float(), COMPARED_SIDE) for frame in clip])
     differences = small.cpu().diff(dim=0).abs().mean(dim=1).flatten(1)
     changes = differences.topk(min(NUM_CHANGED_PIXELS, differences.shape[1])).values.mean(dim=1)
-    is_new = np.r_[True, (changes > MAX_REPEAT_CHANGE * changes.quantile(USUAL_QUANTILE)).tolist()]
+    usual = changes.quantile(USUAL_QUANTILE)
+    is_new = np.r_[True, (changes > MAX_REPEAT_CHANGE * usual).tolist()]
     numbers = np.flatnonzero(is_new)
     # Somebody at rest changes as little for longer, and a gesture does so once, where it turns.
     is_resting = np.diff([*numbers, len(clip)]).max() > MAX_SHOWINGS
-    if is_resting or not least <= len(numbers) < len(clip) - 1:
+    is_turning = len(numbers) == len(clip) - 1 and changes.min() > MAX_LONE_CHANGE * usual
+    if is_resting or is_turning or not least <= len(numbers) < len(clip):
         return list(range(len(clip))), times
     evenly = np.linspace(numbers[0], numbers[-1], len(numbers))
     return numbers.tolist(), np.interp(evenly, np.arange(len(times)), times)

@@ -23,7 +23,7 @@ its metadata that it is synthetic. Animate people only with their consent.
 from pathlib import Path
 from typing import Any
 
-from zoo.cli.output import SHARED_ARGUMENTS, CommandResult, UsageError, add_shared, notice
+from zoo.cli.output import SHARED_ARGUMENTS, CommandResult, add_shared, notice
 from zoo.cli.parser import Parser
 from zoo.errors import OK, PARTIAL
 
@@ -63,17 +63,12 @@ def arguments(parser: Parser) -> None:
 def run(ref: str, device: str | None = None, **options: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
-    from components.data.media.files import VIDEO_SUFFIXES, is_image
     from registry.runtime.device import use_device
     from registry.wording import format_count
     from zoo.rendering.animate import animate
     from zoo.rendering.animation_frames import AnimationResult
 
     source, driving = Path(options["source"]), Path(options["driving"])
-    if source.suffix.lower() in set(VIDEO_SUFFIXES) - {".gif"} and is_image(driving):
-        raise UsageError(
-            f"'{source}' is a video. Name the image to animate first, and then the video."
-        )
     try:
         with use_device(device):
             result = animate(ref, **options)

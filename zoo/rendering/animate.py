@@ -1,6 +1,5 @@
 """Motion transfer: animate a source image with the motion of a driving video."""
 
-import itertools
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -11,6 +10,7 @@ from typing import Any, cast
 import cv2
 import numpy as np
 
+from components.data.media.files import VIDEO_SUFFIXES
 from components.data.media.image_stack import is_path
 from components.data.media.recording import Recording
 from components.data.media.resize import Crop, fit_image
@@ -34,7 +34,7 @@ from zoo.inference.crops.cropping import Cropping
 from zoo.inference.inputs import Source
 from zoo.models.model import Model
 from zoo.models.suitability import warn_if_unusual
-from zoo.rendering.animation_frames import AnimationResult, compose_frames, deliver
+from zoo.rendering.animation_frames import AnimationResult, compose_frames, deliver, put_beside
 from zoo.rendering.canvas import CUTOUT, Canvas, Drawing, check_layer, load_for_drawing, to_crop
 from zoo.rendering.clip_files import (
     ANIMATION,
@@ -53,6 +53,7 @@ from zoo.rendering.subject_windows import SubjectWindows
 from zoo.results.tracks import Tracks
 
 SEARCH_STEP = 4  # frames between two searches for the subject, before anything is drawn
+PICTURE_FIRST = "Name the image to animate first, and then the video."
 MAX_BATCH_PIXELS = 2**19  # that are rendered at a time; more only fill the memory
 
 
@@ -172,11 +173,10 @@ def animate(
         dance = Dance.read(model, driving, whole, chosen, finder=finder, subject=subject)
         poses = retarget_dance(dance, canvas, pose, chosen, absolute, reference_frame)
         count = _limit_batch(batch_size, canvas.region)
-        drawn = iter_drawn(model, drawing, canvas, pose, poses, count)
-        shown = dance.iter_frames() if side_by_side else itertools.repeat(canvas.picture)
-        triples = ((frame, *each) for frame, each in zip(shown, drawn))
-        rows = track_progress(triples, len(poses.xy), str(out or "drawing"))
-        images = compose_frames(canvas, None, rows, layer, None, whole if side_by_side else None)
+        images = iter_drawn(model, drawing, canvas, pose, poses, layer, count)
+        if side_by_side:
+            images = put_beside(canvas, whole, zip(dance.iter_frames(), images))
+        images = track_progress(images, len(poses.xy), str(out or "drawing"))
         paths = [*paths, dance.clip.path] if dance.clip and paths else paths
         return deliver(images, dance.clip, dance.fps, out, paths, precision, reference_frame)
     if is_stored(driving):
@@ -303,8 +303,12 @@ def _load_fast(model: Model | PathLike, device: str | None) -> tuple[Model, str,
 
 def _open_picture(source: Source, background: Colour | None) -> Recording:
     """Open the picture that is animated; raise ValueError if there are several."""
+    if is_stored(source):
+        raise ValueError(f"the source holds poses. {PICTURE_FIRST}")
     if is_path(source):
         path = Path(cast(PathLike, source))
+        if path.suffix.lower() in set(VIDEO_SUFFIXES) - {".gif"}:
+            raise ValueError(f"'{path}' is a video. {PICTURE_FIRST}")
         return Recording(path, [path], background=background, as_displayed=True)
     still = open_clip(source, background, "source")
     if still.expected_length > 1:

@@ -42,16 +42,30 @@ def compose_frames(
     beside: Drawing | None,
 ) -> Iterator[Image]:
     """Yield the frames of the result; ``beside`` shows the inputs next to each."""
+
+    def iter_pairs() -> Iterator[tuple[Image, Image]]:
+        for number, (frame, batch, row) in enumerate(outputs):
+            centre = windows.destination(number, canvas, reference_frame) if windows else None
+            yield frame, canvas.compose(batch, row, layer, centre)
+
+    if beside is None:
+        return (resize(render, canvas.size) for _, render in iter_pairs())
+    return put_beside(canvas, beside, iter_pairs())
+
+
+def put_beside(
+    source: Canvas, drawing: Drawing, pairs: Iterable[tuple[Image, Image]]
+) -> Iterator[Image]:
+    """Yield rows of the source, a driving frame at the size of the first one, and its render."""
     first = None
-    for number, (frame, batch, row) in enumerate(outputs):
-        centre = windows.destination(number, canvas, reference_frame) if windows else None
-        render = canvas.compose(batch, row, layer, centre)
-        if beside is None:
-            yield resize(render, canvas.size)
-        else:
-            shown = beside.canvas(frame)
-            first = first or shown
-            yield _side_by_side(canvas, first, shown.picture, put_on_white(render))
+    for frame, render in pairs:
+        shown = drawing.canvas(frame)
+        first = first or shown
+        size, driving_size = (
+            scale_to_height(each.size, source.row_height(first)) for each in (source, first)
+        )
+        panels = (source.picture, size), (shown.picture, driving_size), (put_on_white(render), size)
+        yield np.hstack([resize(*panel) for panel in panels])
 
 
 def deliver(
@@ -76,12 +90,3 @@ def deliver(
     return AnimationResult(
         Path(out), count, stated, best_frame, reference_frame, precision=precision
     )
-
-
-def _side_by_side(source: Canvas, first: Canvas, driving: Image, render: Image) -> Image:
-    """Return a row of three pictures; each driving frame takes the place of the first one."""
-    size, driving_size = (
-        scale_to_height(each.size, source.row_height(first)) for each in (source, first)
-    )
-    panels = (source.picture, size), (driving, driving_size), (render, size)
-    return np.hstack([resize(*panel) for panel in panels])

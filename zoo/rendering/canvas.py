@@ -263,6 +263,13 @@ class Canvas:
             return self.region
         return np.dstack((self.region, Canvas(self.opacity, self.window).region))
 
+    def narrowed(self, box: Crop) -> Canvas:
+        """Return the canvas of a box within the window, in pixels from the window's corner."""
+        window = self.window[0] + box[0], self.window[1] + box[1], box[2], box[3]
+        canvas = Canvas(self.picture, window, cv2.BORDER_REPLICATE)
+        canvas.opacity = self.opacity
+        return canvas
+
     def reduced(self, side: int) -> Canvas:
         """Return the window alone, with at most so many pixels along its longer side."""
         factor = min(side / max(self.window[2:]), 1)
@@ -374,8 +381,8 @@ class SquareCanvas(Canvas):
 
 
 def _to_frame(image: Tensor) -> Image:
-    planes = image.float().mul(255).round_().clamp_(0, 255).byte().cpu().numpy()
-    return np.asarray(cv2.merge(list(planes)))
+    planes = [plane.float().mul(255).round_().clamp_(0, 255).byte().cpu() for plane in image]
+    return np.asarray(cv2.merge([plane.numpy() for plane in planes]))
 
 
 def _blend(picture: Image, image: Tensor, window: Crop, mask: Tensor | None = None) -> Image:

@@ -129,7 +129,11 @@ def forecast(
     drawing.check([last], name)
 
     def iter_last(count: int) -> Iterator[Image]:
-        return (video.read(t) for t in range(length - count, length))
+        try:
+            yield from map(video.read, range(length - count, length))
+        finally:
+            if video.reader is not None:
+                video.reader.close()  # its decoder holds several whole frames
 
     if isinstance(model, PoseForecast):
         options["read_earlier"] = lambda age: drawing.to_tensor(
@@ -151,7 +155,8 @@ def forecast(
         with claim_file(Path(out), PICTURE, inputs=paths):
             write_png(Path(out), picture, synthetic=True)
         return ForecastResult(Path(out), len(context), frames)
-    predicted = (canvas.paste(need(outputs, "render")[0]) for outputs in steps)
+    # Unlike a generator, `map` does not hold a large picture's outputs while the next are drawn.
+    predicted = map(canvas.compose, steps)
     output = (
         canvas.present(frame, BORDER_COLOURS[number >= len(context)] if border else None)
         for number, frame in enumerate(chain(seen, predicted))

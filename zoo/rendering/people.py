@@ -1,8 +1,7 @@
 """Animate a person: predict the joints of a whole clip, and retarget them to the picture."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
-from itertools import repeat
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -12,11 +11,12 @@ from components.data.formats.regions import Regions, parse_regions
 from components.data.media.recording import Recording
 from components.data.media.resize import Crop, check_crop
 from components.data.media.video import DEFAULT_FPS
-from components.pipelines.articulated import NOBODY
 from components.rendering.bodies.anatomy import JOINTS, NECK, SHOULDERS
 from components.rendering.bodies.driving import (
     LOST,
     ClipJoints,
+    crop_poses,
+    find_stage,
     retarget_clip,
     select_poses,
     to_known_pixels,
@@ -24,8 +24,9 @@ from components.rendering.bodies.driving import (
 from components.rendering.bodies.geometry import MIN_CONFIDENCE
 from components.rendering.bodies.scene import survey_scene
 from components.rendering.bodies.skeleton import LIMB_PARTS, select_joints
-from registry.contract import Landmarks, Outputs
+from registry.contract import Landmarks
 from registry.findings import Finding, warn
+from registry.runtime.allocator import release_freed_memory
 from registry.runtime.progress import write_line
 from registry.type_aliases import Array
 from zoo.inference.inputs import open_input
@@ -34,10 +35,12 @@ from zoo.rendering.canvas import Canvas, Drawing
 from zoo.rendering.clip_files import iter_same_size, open_clip
 from zoo.rendering.display_aspect import Image
 from zoo.results.fingerprint import take_fingerprint
+from zoo.results.result_record import EarlierResult
 from zoo.results.tracks import Tracks
 
 POSE_SUFFIXES = (".npz", ".csv", ".json", ".h5", ".slp", ".nwb")
 NEEDED_JOINTS = ("left_shoulder", "right_shoulder", "left_elbow", "right_elbow")
+MAX_WHOLE_PIXELS = 2**19  # of a larger picture, only the part that the person reaches is drawn
 MIN_SEEN_SHARE = 0.2  # of the frames; a limb that is seen less often hardly follows the clip
 UNSEEN = (
     "the clip hardly shows the {joints}, so that limb does not follow it. Correct the result of "
@@ -45,7 +48,12 @@ UNSEEN = (
 )
 ALONE = (
     "'{path}' drives the picture without its clip: at {fps} frames per second, without sound, and "
-    "as if the camera stood still. The NAME_tracks.npz of a whole video leads to that video."
+    "as if the camera stood still. {reason}"
+)
+NO_SOURCE = "Only a result of `keypoint-zoo predict` for a whole video leads to that video."
+NOBODY = (
+    "no person is found in {where}. Give a clip in which the head, the shoulders and the arms of "
+    "one are clear; --driving-box around the person helps."
 )
 
 
@@ -71,6 +79,7 @@ class Dance:
     ) -> Dance:
         """Read stored poses, or predict those within a box as ``zoo.predict`` does with options."""
         if not is_stored(driving):
+            release_freed_memory()  # what the search of a large picture has left
             clip = open_clip(driving, drawing.background, "driving")
             fps = None if clip.is_from_video else clip.fps  # its images are consecutive
             regions = box and _to_regions(box, clip.size_of(0))
@@ -90,13 +99,15 @@ class Dance:
                 f"'{path}' has no keypoint {lacking[0]}. Give a result of `keypoint-zoo predict` "
                 "with a model of people, or the clip itself."
             )
-        source = tracks.source
-        is_at_hand = isinstance(source, str) and bool(source) and Path(source).is_file()
+        tracks = _add_source(tracks, path) if is_file else tracks
+        source, reason = tracks.source, NO_SOURCE
         is_whole = tracks.predicted_frames is None
-        if is_at_hand and is_whole and tracks.source_digest == take_fingerprint(source):
-            return cls(path, tracks, open_clip(source, drawing.background, "driving"))
+        if is_whole and isinstance(source, str) and source and tracks.source_digest:
+            if Path(source).is_file() and tracks.source_digest == take_fingerprint(source):
+                return cls(path, tracks, open_clip(source, drawing.background, "driving"))
+            reason = f"The clip '{source}' has been moved or changed."
         dance = cls(path, tracks, None)
-        write_line(Finding("poses_alone", ALONE, path=path, fps=f"{dance.fps:.3g}"))
+        write_line(Finding("poses_alone", ALONE, path=path, fps=f"{dance.fps:.3g}", reason=reason))
         return dance
 
     @property
@@ -141,6 +152,16 @@ class Dance:
             raise ValueError(NOBODY.format(where=where))
         order = np.argsort(-counts, kind="stable") if box else np.arange(len(counts))
         return _join_tracks(xy[order[counts[order] > 0]])
+
+
+def _add_source(tracks: Tracks, path: Path) -> Tracks:
+    """Return the tracks of a table with their clip, which the record of ``predict`` has."""
+    name, is_result, _ = path.name.rpartition("_landmarks")
+    record = EarlierResult.read(path.parent, name).record if is_result else None
+    if record is None or len(record.tracks.xy) != len(tracks.xy):
+        return tracks
+    kept = ("source", "source_digest", "sizes", "fps", "predicted_frames")
+    return replace(tracks, **{field: getattr(record.tracks, field) for field in kept})
 
 
 def _join_tracks(tracks: Array) -> Array:
@@ -211,14 +232,25 @@ def retarget_dance(
 
 
 def iter_drawn(
-    model: Any, drawing: Drawing, canvas: Canvas, pose: Landmarks, poses: Landmarks, batch_size: int
-) -> Iterator[tuple[Outputs, int]]:
-    """Yield the outputs of each pose's batch, and its row in them."""
+    model: Any,
+    drawing: Drawing,
+    canvas: Canvas,
+    pose: Landmarks,
+    poses: Landmarks,
+    layer: str,
+    batch_size: int,
+) -> Iterator[Image]:
+    """Yield a layer of the canvas in each pose; ``pose`` is that of its person."""
+    if canvas.region[..., 0].size > MAX_WHOLE_PIXELS:
+        box = find_stage(pose, poses)
+        canvas, pose, poses = canvas.narrowed(box), crop_poses(pose, box), crop_poses(poses, box)
+    release_freed_memory()  # of the networks, before a large picture needs it
     render = model.renderer(drawing.to_tensor([canvas.source]), source_pose=pose)
     for start in range(0, len(poses.xy), batch_size):
         outputs = render(batch := select_poses(poses, slice(start, start + batch_size)))
-        yield from zip(repeat(outputs), range(len(batch.xy)))
+        images = [canvas.compose(outputs, row, layer) for row in range(len(batch.xy))]
         del outputs  # a large picture's must be gone before the next are drawn
+        yield from images
 
 
 def _warn_of_gaps(xy: Array, own_xy: Array) -> None:

@@ -22,6 +22,7 @@ _SAMPLE_RATE = 48_000  # in Hz; AAC allows only some
 _CLOCK_RATE = 90_000  # in Hz, for frames at uneven times; MPEG's usual one
 _MAX_OVERLAP_S = 0.1  # of two frames of sound, whose times are rounded or jitter
 
+MAX_THREADED_PIXELS = 2**22  # of a frame that gets its own thread, since each holds several copies
 Codec = tuple[str, str, dict[str, str]]  # its name, its pixel format and its options
 
 _RGBA_CODECS: dict[str, Codec] = {
@@ -121,6 +122,8 @@ def _encode_video(
             frame = av.VideoFrame.from_ndarray(image, "rgba")
         if not index:
             stream.codec_context.width, stream.codec_context.height = frame.width, frame.height
+            if frame.width * frame.height > MAX_THREADED_PIXELS:
+                stream.codec_context.thread_type = "SLICE"
         frame.pts = next(ticks)
         yield from stream.encode(frame)
     yield from stream.encode(None)

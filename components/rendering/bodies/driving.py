@@ -8,6 +8,7 @@ import torch
 from torch import Tensor
 
 from components.ops.confidence import MIN_SCORE
+from components.ops.image import windows
 from components.rendering.bodies.anatomy import (
     FOREARMS,
     HANDS,
@@ -17,7 +18,7 @@ from components.rendering.bodies.anatomy import (
     USUAL_DEPTHS,
 )
 from components.rendering.bodies.finding import PersonFinder
-from components.rendering.bodies.geometry import MIN_CONFIDENCE, is_shown
+from components.rendering.bodies.geometry import MIN_CONFIDENCE, has_hips, is_shown, measure_size
 from components.rendering.bodies.placing import place_as_driver, place_on_own_ground
 from components.rendering.bodies.retargeting import complete_joints, lower_lost_arms, turn_bones
 from components.rendering.bodies.skeleton import (
@@ -35,6 +36,7 @@ MAX_BUILD_RATIO = 1.25  # between two measures of one person's legs, relative to
 SIZE_TOLERANCE = 0.08  # a smaller change of size is an error of measurement
 MIN_FRONTAL_FACING = 0.3
 MAX_REMEMBERED_FRAMES = 250
+STAGE_MARGIN = 0.7  # metres around the joints, for what the hands hold and the background's pattern
 LOST = Finding(
     "lost_person",
     "no person is found in some frames of the clip. Their poses follow from the frames around.",
@@ -183,6 +185,29 @@ class ClipDriver:
             poses.xy[..., 0] += (self._drawn - poses.xy[-len(frames) - 1, NECK])[0]
         self._drawn = poses.xy[-1, NECK]
         return select_poses(poses, slice(-len(frames), None))
+
+
+def find_stage(source: Landmarks, poses: Landmarks) -> tuple[int, int, int, int]:
+    """Return the left, top, width and height of the pixels that a person needs for some poses."""
+    half = need(source, "extra.half_size")[0]
+    xy = (torch.cat((source.xy, poses.xy)).flatten(0, 1) + 1) * half
+    metre = measure_size(source.xy * half, has_hips(source)) * poses.extra["scale"].max().clamp(1)
+    corners = torch.stack(
+        (xy.amin(dim=0) - STAGE_MARGIN * metre, xy.amax(dim=0) + STAGE_MARGIN * metre)
+    )
+    (left, top), (right, bottom) = corners.clamp(0 * half, 2 * half).round().long().tolist()
+    return left, top, right - left, bottom - top
+
+
+def crop_poses(poses: Landmarks, box: Sequence[int]) -> Landmarks:
+    """Return poses of a picture as those of a box of it: left, top, width and height in pixels."""
+    half, (corner, size) = need(poses, "extra.half_size"), poses.xy.new_tensor(box).split(2)
+    scale, shift = 2 * half[0] / size, 2 * (half[0] - corner) / size - 1
+    extra = {**poses.extra, "half_size": (size / 2).expand_as(half)}
+    if "window" in extra:
+        to_box = torch.cat((scale.diag(), shift[:, None]), dim=1)
+        extra["window"] = torch.stack([windows.compose(to_box, each) for each in extra["window"]])
+    return replace(poses, xy=poses.xy * scale + shift, extra=extra)
 
 
 def select_poses(poses: Landmarks, rows: slice) -> Landmarks:

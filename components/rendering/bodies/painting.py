@@ -29,6 +29,9 @@ class Painter:
         pipeline: has the ``motion``, the ``decoder`` and the ``compositor``.
         source, pose, parts: the pictures, and what was found in them.
         reveal: maps the guessed background to a better one.
+
+    A fourth channel of the pictures is their opacity. The ``extra`` of the outputs then has the
+    ``render_opacity`` and the ``background_opacity`` (B, 1, H, W).
     """
 
     def __init__(
@@ -40,21 +43,37 @@ class Painter:
         reveal: Callable[[Tensor], Tensor] | None = None,
     ) -> None:
         self._motion, self._decoder = pipeline.motion, pipeline.decoder
+        self._cutouts = self._decoder.encode(source, parts)
+        source, self._opacity = source.tensor_split([3], dim=1)
         self._source, self._pose = source, pose
         hole = to_picture(parts.shown.detach().sum(dim=1, keepdim=True), parts.windows, source)
         self._size = hole.shape[-2:]
         self._background = _remove_person(pipeline.compositor, source, hole, not pipeline.training)
-        self._cutouts = self._decoder.encode(source, parts)
-        self._unmoved = need(self._compose(pose), "render").detach()
+        self._behind: Tensor | None = None
+        if self._opacity.numel():  # it is filled in as any colour is
+            grey = self._opacity.expand_as(source)
+            self._behind = _remove_person(pipeline.compositor, grey, hole, True)[:, :1]
+        self._unmoved = self._shrink(self._compose(pose))
         if reveal is not None:
             self._background = reveal(self._background)
 
     def __call__(self, pose: Landmarks) -> Outputs:
         """Return the render, the layers and the motion of B poses, or of any number if B is 1."""
         outputs = self._compose(pose)
-        image = need(outputs, "render")
-        changed = _find_changes(image.detach(), self._unmoved, self._size)
-        return replace(outputs, render=torch.lerp(self._source, image, changed))
+        changed = _find_changes(self._shrink(outputs), self._unmoved, self._source.shape[-2:])
+        extra = dict(outputs.extra)
+        if self._behind is not None:
+            extra["render_opacity"] = torch.lerp(self._opacity, extra["render_opacity"], changed)
+        render = need(outputs, "render")
+        into = None if render.requires_grad else render  # a large picture has no room for a copy
+        render = torch.lerp(self._source, render, changed, out=into)
+        return replace(outputs, render=render, extra=extra)
+
+    def _shrink(self, outputs: Outputs) -> Tensor:
+        """Return a render with any opacity, at the size at which two are compared."""
+        images = [need(outputs, "render")]
+        images += [] if self._behind is None else [outputs.extra["render_opacity"]]
+        return torch.cat([shrink(image.detach(), self._size) for image in images], dim=1)
 
     def _compose(self, pose: Landmarks) -> Outputs:
         with torch.autocast(self._source.device.type, enabled=False):
@@ -63,7 +82,11 @@ class Painter:
         background = self._background.expand_as(colours)
         layers = Layers(foreground=colours, background=background, mask=mask)
         render = torch.lerp(background, colours, mask)
-        return Outputs(landmarks=pose, motion=motion, render=render, layers=layers)
+        extra = {}
+        if self._behind is not None:
+            behind = self._behind.expand_as(mask)
+            extra = {"render_opacity": mask + (1 - mask) * behind, "background_opacity": behind}
+        return Outputs(landmarks=pose, motion=motion, render=render, layers=layers, extra=extra)
 
 
 def to_picture(maps: Tensor, crops: Tensor, pictures: Tensor) -> Tensor:
@@ -91,8 +114,8 @@ def _remove_person(compositor: Any, source: Tensor, hole: Tensor, has_pattern: b
 
 
 def _find_changes(images: Tensor, unmoved: Tensor, size: Sequence[int]) -> Tensor:
-    """Return a mask (B, 1, H, W) around all that differs between two renders, found at a size."""
-    differences = shrink((images - unmoved).abs_().amax(dim=1, keepdim=True), size)
+    """Return a mask (B, 1, H, W) of a size, around all that differs between two small renders."""
+    differences = (images - unmoved).abs().amax(dim=1, keepdim=True)
     changed = dilate((differences / MIN_CHANGE - 1).clamp(0, 1), CHANGE_MARGIN)
     changed = F.avg_pool2d(changed, 5, stride=1, padding=2, count_include_pad=False)
-    return F.interpolate(changed, images.shape[-2:], mode="bilinear")
+    return F.interpolate(changed, size, mode="bilinear")

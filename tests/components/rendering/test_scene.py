@@ -107,5 +107,6 @@ def test_frames_that_a_faster_rate_has_repeated_are_no_pauses():
     frames = frames.movedim(-1, 1) / 255
     numbers, times = skip_repeats(frames[[0, 1, 1, 2, 3, 3, 4]], np.arange(7.0), least=2)
     assert (numbers, times.tolist()) == ([0, 1, 3, 4, 6], [0, 1.5, 3, 4.5, 6])
+    assert skip_repeats(frames[[0, 1, 2, 3, 3]], np.arange(5.0), least=2)[0] == [0, 1, 2, 3]
     resting = frames[[0, 1, 2, 3, 4, 4, 4, 4, 4]]
     assert skip_repeats(resting, np.arange(9.0), least=2)[0] == list(range(9))

@@ -2,6 +2,7 @@
 
 import re
 import runpy
+from pathlib import Path
 
 import cv2
 import numpy as np
@@ -100,6 +101,7 @@ def test_corrected_poses_drive_a_cut_out_that_stays_transparent(photo, model):
     assert last[y, x - 4 : x + 5].max() > 200 > 50 > first[y, x - 4 : x + 5].max()
     assert not last[:, : MARGIN // 2].any()
     assert main(["edit", NAME, "cut.png", "--layer", "all", "--out", "all.png"]) == 0
+    assert (last[opacity > 127] < 127).sum() < 0.15 * (opacity > 127).sum()
     floats = np.dstack((photo, opacity)) / 255
     behind = np.asarray(zoo.edit(model, floats, layer="background"))[..., 3]
     assert (behind > 127).sum() < 0.25 * (opacity > 127).sum()
@@ -147,3 +149,24 @@ def test_half_precision_takes_a_plain_tensor(photo, model):
 def test_the_index_gives_a_finder_to_a_package_that_records_none():
     assert "finder" not in zoo.info("keypointgan-upper-body").config["preprocess"]
     assert zoo.load("keypointgan-upper-body").preprocess.finder == {"type": "detectors/tracked"}
+
+
+def test_the_stage_of_a_large_picture_shows_what_the_whole_would(photo, model, monkeypatch):
+    tracks = zoo.predict(model, [photo] * 2, fps=10)
+    tracks.xy[1, 0, WRIST] = np.add(tracks.xy[1, 0, WRIST - 1], (0, 20))
+    wide = cv2.copyMakeBorder(photo, 0, 0, 30, 200, cv2.BORDER_REPLICATE)
+    whole = np.asarray(zoo.animate(model, wide, tracks)).astype(int)
+    monkeypatch.setattr("zoo.rendering.people.MAX_WHOLE_PIXELS", 0)
+    staged = np.asarray(zoo.animate(model, wide, tracks))
+    assert 0 < np.abs(staged - whole).mean() < 0.3 * np.abs(whole[1] - whole[0]).mean()
+
+
+def test_an_edited_table_drives_with_the_clip_of_its_record(photo, capsys):
+    write_video("clip.mp4", [photo] * 3, 7)
+    assert main(["predict", NAME, "clip.mp4", "--out", "poses"]) == 0
+    assert zoo.animate(NAME, photo, "poses/clip_landmarks.csv").fps == 7
+    Path("clip.mp4").unlink()
+    assert zoo.animate(NAME, photo, "poses/clip_landmarks.csv").fps == 7
+    assert "clip.mp4' has been moved or changed" in capsys.readouterr().err
+    with pytest.raises(ValueError, match="Name the image to animate first"):
+        zoo.animate(NAME, "poses/clip_landmarks.csv", photo)
