@@ -26,6 +26,7 @@ CARRIERS = (
     *((part, joint, 0.8, 0.1) for part, joint in zip(HANDS, WRISTS)),
 )
 RING_WIDTH = 0.15  # metres beyond that reach, which show the colours of the background
+NEAR = 0.35  # metres from a wrist
 MIN_RING_CELLS = 30
 RARE_CELLS = 4  # of the ring; a colour that it has less often is not the background's
 MAX_CLUTTER = 0.5  # other odd cells around a hand, for each of its thing's
@@ -79,7 +80,24 @@ def find_belongings(shown: Array, image: Array, xy: Array, metre: float, is_insi
             and not (_widen(thing, 1) & is_ring & ~is_edge).any()
         ):
             found[part] = thing
+        if part in HANDS:
+            found[part] |= _find_held_close(
+                is_person, is_part, image, is_clear & (distances < NEAR)
+            )
     return found
+
+
+def _find_held_close(is_person: Array, is_hand: Array, image: Array, is_near: Array) -> Array:
+    """Return a hole in a person that touches a hand, unless it shows the background near that.
+
+    The body encloses a ball that is held before it, but also the gap beside a hand on the hip.
+    """
+    is_within = binary_fill_holes(_widen(is_person, 1))
+    holes = _select_touching(is_within & ~_widen(is_person, 1), _widen(is_hand, 2))
+    if not holes.any() or len(near := image[is_near & ~is_within]) < MIN_RING_CELLS:
+        return np.zeros_like(holes)
+    contrasts = KDTree(near).query(image[holes], [RARE_CELLS])[0]
+    return np.asarray(_widen(holes, 2) & ~is_person & (np.median(contrasts) > 2 * MIN_CONTRAST))
 
 
 def share_opaque(shown: Array, opacity: Array, is_inside: Array) -> Array | None:

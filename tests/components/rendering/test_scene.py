@@ -110,3 +110,18 @@ def test_frames_that_a_faster_rate_has_repeated_are_no_pauses():
     assert skip_repeats(frames[[0, 1, 2, 3, 3]], np.arange(5.0), least=2)[0] == [0, 1, 2, 3]
     resting = frames[[0, 1, 2, 3, 4, 4, 4, 4, 4]]
     assert skip_repeats(resting, np.arange(9.0), least=2)[0] == list(range(9))
+
+
+@pytest.mark.parametrize(("colour", "is_held"), [(1.0, True), (0.5, False)])
+def test_a_ball_before_the_body_is_held_and_a_gap_is_not(colour, is_held):
+    xy, image = stand(), np.full((SIDE, SIDE, 3), 0.5, np.float32)
+    x, y = np.rint(xy[WRISTS[0]]).astype(int).tolist()
+    image[: y - 45] = 1.0  # a white wall further away
+    shown = draw_parts(xy)
+    cv2.circle(shown[0], (x + 12, y), 14, 1.0, -1)
+    image[shown.any(axis=0)] = 0.2
+    for each in shown:
+        cv2.circle(each, (x + 12, y), 8, 0.0, -1)
+    cv2.circle(image, (x + 12, y), 8, (colour,) * 3, -1)
+    found = find_belongings(shown, image, xy, 100, np.ones((SIDE, SIDE), bool))
+    assert found[HANDS[0], y, x + 12] == is_held
