@@ -15,7 +15,7 @@ MAX_SHIFTS = 8  # that are used
 MIN_OVERLAP = 0.02  # of a pixel's surroundings, which a shift must have in common with the image
 ODDNESS_COST = 0.3  # of a copy's difference from the smooth fill, so that no object appears twice
 LENGTH_COST = 0.02  # for a shift across the whole image
-SEAM_SIGMA = 1.0  # pixels of the copy
+SEAM_SIGMA, SEAM_WIDTH = 1.0, 6  # pixels of the copy
 NO_MATCH = 1.0
 
 
@@ -60,13 +60,20 @@ def _choose_shifts(
 ) -> tuple[list[tuple[int, int]], Array]:
     """Return N shifts (down, across), and the share (N, h, w) that each has of every pixel."""
     height, width = is_hole.shape
+    if not is_hole.any():
+        return [], np.zeros((0, height, width), np.float32)
     depths = cv2.distanceTransform(is_hole.astype(np.uint8), cv2.DIST_L2, 3)
     reach = min(round(float(depths.max())), SEARCH_SIDE) + 2  # from any pixel to a known one
-    is_filled, is_source = _widen(is_hole, 2), ~_widen(is_hole, 1)
+    is_filled, known = _widen(is_hole, 2), (~_widen(is_hole, 1)).astype(np.float32)
     downs, acrosses = (range(-(side // 2), side // 2 + 1) for side in (height, width))
     shifts = [*((0, across) for across in acrosses), *((down, 0) for down in downs)]
     shifts += [(d, a) for d in downs[::DIAGONAL_STEP] for a in acrosses[::DIAGONAL_STEP]]
-    costs = np.stack([_measure_costs(image, is_source, fill, by, reach) for by in shifts])
+    # Only the hole, the seams and what these are compared with need costs.
+    left, top, across, down = cv2.boundingRect(_widen(is_hole, reach + SEAM_WIDTH).astype(np.uint8))
+    box = np.s_[top : top + down, left : left + across]
+    costs = np.full((len(shifts), height, width), NO_MATCH, np.float32)
+    for each, shift in zip(costs, shifts):
+        each[box] = _measure_costs(image, known, fill, shift, reach, box)
 
     chosen, best = list[int](), np.full(int(is_filled.sum()), NO_MATCH, np.float32)
     in_hole = costs[:, is_filled]
@@ -83,21 +90,27 @@ def _choose_shifts(
 
 
 def _measure_costs(
-    image: Array, is_source: Array, fill: Array, shift: tuple[int, int], reach: int
+    image: Array,
+    known: Array,
+    fill: Array,
+    shift: tuple[int, int],
+    reach: int,
+    box: tuple[slice, slice],
 ) -> Array:
-    """Return how badly a shifted copy suits the surroundings of each pixel, (h, w)."""
-    matrix = np.array([[1, 0, shift[1]], [0, 1, shift[0]]], np.float32)
-    known = is_source.astype(np.float32)
+    """Return how badly a shifted copy suits the surroundings of each pixel of a box."""
+    matrix = np.array(
+        [[1, 0, shift[1] - box[1].start], [0, 1, shift[0] - box[0].start]], np.float32
+    )
     copy, has_copy = (
-        cv2.warpAffine(each, matrix, known.shape[::-1], flags=cv2.INTER_NEAREST)
+        cv2.warpAffine(each, matrix, known[box].shape[::-1], flags=cv2.INTER_NEAREST)
         for each in (image, known)
     )
+    image, known, fill = image[box], known[box], fill[box]
     grey = np.full((1, 3), 1 / 3, np.float32)
     errors, oddness = (cv2.transform(cv2.absdiff(copy, each), grey) for each in (image, fill))
     in_both, in_copy = has_copy * known, has_copy * (1 - known)
     maps = cv2.merge((errors * in_both, in_both, oddness * in_copy, in_copy))
-    box = (2 * reach + 1,) * 2
-    error, overlap, odd, copied = cv2.split(cv2.blur(maps, box))
+    error, overlap, odd, copied = cv2.split(cv2.blur(maps, (2 * reach + 1,) * 2))
     costs = error / overlap.clip(MIN_OVERLAP) + ODDNESS_COST * odd / copied.clip(MIN_OVERLAP)
     costs += LENGTH_COST * np.hypot(*shift) / SEARCH_SIDE
     return np.where((has_copy > 0) & (overlap > MIN_OVERLAP), costs, NO_MATCH).astype(np.float32)
