@@ -14,6 +14,7 @@ from components.pipelines.ensemble import Ensemble
 from registry.thresholds import DEFAULT_THRESHOLDS
 from tests.support.tiny.colour_animals import draw, make_model
 from zoo.cli.app import main
+from zoo.inference.chain import flow
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.flow import carry_poses
 from zoo.inference.predictor import Predictor
@@ -207,3 +208,12 @@ def test_a_joint_that_changes_limbs_between_keyframes_is_never_between_them():
     last.peaks[0, 3, 0, 1] = 70
     between = carry_poses([Frame(texture)] * 4, first, last, DEFAULT_THRESHOLDS, [(0, 1)])
     assert [each.xy[0, 3, 1] for each in between] == pytest.approx([40, 70], abs=0.1)
+
+
+@pytest.mark.parametrize(("hip_gap", "knee_x"), [(10, 50), (0, 40)])
+def test_two_knees_on_one_leg_part_unless_the_person_is_seen_from_the_side(hip_gap, knee_x):
+    peaks = np.full((4, 3, 3), np.nan, np.float32)
+    peaks[:, 0] = [(40 + hip_gap, 50, 0.9), (40, 50, 0.9), (40, 70, 0.6), (40, 70, 0.9)]
+    peaks[2, 1] = 50, 70, 0.4
+    points = flow._separate_pairs(peaks, 100.0, [(0, 1), (2, 3)])
+    np.testing.assert_allclose(points[2:], [(knee_x, 70, 0.6), (40, 70, 0.9)])

@@ -20,7 +20,7 @@ from registry.instances import Detections
 from registry.thresholds import PredictThresholds
 from registry.type_aliases import Array
 from zoo.inference.chain.estimates import Estimates
-from zoo.inference.chain.left_right import Pairs, choose_sides
+from zoo.inference.chain.left_right import SAME_PLACE, Pairs, choose_sides
 
 # In sides of a crop: the room around both poses in a view, and the largest that keeps its scale.
 MARGIN, MAX_VIEW = 0.25, 4
@@ -96,7 +96,13 @@ def _separate_pairs(peaks: Array, side: float, pairs: Pairs) -> Array:
     """
     points: Array = peaks[:, 0].copy()
     if pairs and np.isfinite(points[:, :2]).all():
-        points[np.array(pairs)] = choose_sides(peaks[None], side, pairs)[0]
+        rows = np.array(pairs)
+        gaps = np.linalg.norm(points[rows[:, 0], :2] - points[rows[:, 1], :2], axis=1)
+        is_joined = gaps < SAME_PLACE * side
+        if 0 < is_joined.mean() <= 0.5:  # more of them lie behind each other in a side view
+            points[rows[is_joined], :2] = choose_sides(peaks[None], side, pairs)[0][
+                is_joined, :, :2
+            ]
     return points
 
 
