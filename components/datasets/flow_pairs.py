@@ -10,7 +10,7 @@ import cv2
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.synthetic.clips import check_minima
+from components.data.synthetic.arguments import check_minima
 from components.data.tracking.motion.background import lru_get
 from components.data.tracking.motion.optical_flow import (
     FlowCache,

@@ -5,7 +5,7 @@ from typing import Any
 
 import numpy as np
 
-from components.data.synthetic.clips import check_choices, check_minima, check_range
+from components.data.synthetic.arguments import check_choices, check_minima, check_range
 from components.data.synthetic.noise import Rng, log_uniform
 from components.rendering.bodies.anatomy import (
     ANKLES,

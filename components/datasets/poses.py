@@ -17,22 +17,20 @@ from components.data.formats.skeleton_file import (
     named_edges,
     read_skeleton,
 )
+from components.data.poses.naming import KeypointOrder, name_keypoints
 from components.data.poses.placement import Placement, RandomBox, Units, describe_guess, guess_units
 from components.data.poses.reframing import measure_geometry
-from components.data.poses.selection import (
-    KeypointOrder,
+from components.data.poses.selection import normalize_scores, select_poses
+from components.data.poses.sides import (
     describe_unpaired,
     face_camera,
     find_lateral,
     have_similar_mean,
     mirror_poses,
-    name_keypoints,
-    normalize_scores,
-    select_poses,
 )
 from components.data.poses.sources import find_pose_files, join_poses, read_pose_files
 from components.data.store.reader import FrameStore, is_prepared, prepare_hint, read_prepared
-from components.data.synthetic.clips import check_choices
+from components.data.synthetic.arguments import check_choices
 from components.datasets.frames import Frames
 from components.ops.stats.aggregate import clip_name
 from registry.data.map_style import MapStyleDataset

@@ -15,7 +15,8 @@ from typing import Any, NamedTuple
 import cv2
 import numpy as np
 
-from components.data.synthetic.clips import SPLITS, GeneratedClips, check_choices
+from components.data.synthetic.arguments import check_choices
+from components.data.synthetic.clips import SPLITS, GeneratedClips
 from components.data.synthetic.puppets import (
     SKELETONS,
     convex_hull,

@@ -10,7 +10,7 @@ from components.data.media.damaged_images import replaces_damaged
 from components.data.media.images import read_image
 from components.data.media.resize import fit_image, fit_size
 from components.data.sources.native_datasets import sample_files
-from components.data.synthetic.clips import check_choices
+from components.data.synthetic.arguments import check_choices
 from registry.conditions import only_with
 from registry.data.map_style import MapStyleDataset
 from registry.image_size import ImageSize

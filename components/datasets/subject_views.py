@@ -10,7 +10,7 @@ import numpy as np
 from components.data.media.resize import fit_image
 from components.data.store.reader import FrameStore
 from components.data.store.student_examples import read_examples, select_sure, to_example
-from components.data.store.training_masks import (
+from components.data.store.view_direction import (
     ANY_ROTATION_DEG,
     UPRIGHT_ROTATION_DEG,
     is_seen_from_above,

@@ -16,7 +16,7 @@ from registry.data.loader import (
     to_batch,
     training_subset,
 )
-from registry.evaluation.rows import get_names
+from registry.evaluation.keypoint_names import get_names
 from registry.findings import Finding
 from registry.framing import unwrap_dataset
 from registry.io.start_weights import Weights, fits_weights, use_weights

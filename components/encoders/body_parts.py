@@ -6,7 +6,8 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.blocks import MapAttention, conv_block
+from components.layers.attention import MapAttention
+from components.layers.blocks import conv_block
 from components.ops.grid import at_least_float32
 from components.ops.image.rescale import enlarge
 from components.ops.segments import squared_distances

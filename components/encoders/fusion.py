@@ -4,7 +4,8 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.blocks import MapAttention, conv_block
+from components.layers.attention import MapAttention
+from components.layers.blocks import conv_block
 from components.layers.conv import Conv2d
 from components.ops.image.rescale import enlarge
 from registry.contract import Encoding, as_encoding, need

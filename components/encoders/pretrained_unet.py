@@ -6,7 +6,8 @@ from itertools import pairwise
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.blocks import MapAttention, conv_block
+from components.layers.attention import MapAttention
+from components.layers.blocks import conv_block
 from components.layers.conv import Conv2d, convert_pointwise_convs
 from components.layers.pretrained.backbone import freeze_first, load_backbone
 from components.layers.pretrained.backbone_encoder import BackboneEncoder

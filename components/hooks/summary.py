@@ -1,7 +1,4 @@
-"""What a run reports about itself: its setup before the start, its results at the end.
-
-A run also begins with a note if its learning-rate schedule does not fit its length.
-"""
+"""What a run reports about itself: its setup before the start, its results at the end."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -15,6 +12,7 @@ from components.diagnostics.clip_checks import check_clips
 from components.diagnostics.data_summary import describe_left_out, describe_split, list_unread_files
 from components.diagnostics.moving_camera import describe_subtraction
 from components.diagnostics.prior_checks import check_prior
+from components.diagnostics.schedule_notes import describe_early_end
 from components.diagnostics.verdict import judge_landmarks
 from components.rendering.animation import as_renders
 from components.visualization.images import write_png
@@ -34,9 +32,6 @@ from registry.runtime.progress import progress_bar, write_line
 from registry.training.optim.optimizer import get_optimizer_config, lr_factor
 from registry.wording import format_count
 
-# A decay that ends before this share of a run was probably written for a shorter one.
-MIN_DECAY_SHARE = 0.9
-MIN_STEP_SHARE = 0.6  # the last rate of a schedule in steps is meant to hold for a while
 SPLITS = ("train", "prior", "fit", "val", "test")
 
 
@@ -303,26 +298,3 @@ def suggest_commands(job: Any) -> list[str]:
         lines.append(f"  {program} animate {work_dir} IMAGE {video} --out animation.mp4")
     lines.append(f"  {program} publish {work_dir} --license YOUR_LICENSE --dry-run")
     return lines
-
-
-def describe_early_end(points: Any, iterations: int) -> Finding | None:
-    """Return a note if ``train.lr_factors`` has fallen long before a run ends."""
-    if not points or points[-1][1] >= max(factor for _, factor in points):
-        return None  # a warm-up
-    end, factor = points[-1]
-    if end >= iterations * (MIN_STEP_SHARE if points[-2][0] == end else MIN_DECAY_SHARE):
-        return None
-    message = (
-        "the schedule train.lr_factors ends at iteration {end:g}, so the last {rest:g} of "
-        "{iterations} iterations run at {percent:g} % of the learning rate. To stretch it, set "
-        "train.lr_factors too."
-    )
-    return Finding(
-        "early_schedule_end",
-        message,
-        "info",
-        end=end,
-        rest=iterations - end,
-        iterations=iterations,
-        percent=100 * factor,
-    )

@@ -6,7 +6,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.pretrained.backbone_encoder import FrozenBackbone
+from components.layers.pretrained.frozen_backbone import FrozenBackbone
 from components.ops.grid import at_least_float32, plane
 from components.ops.image.isotropic import aspect_ratio, to_isotropic
 from components.ops.image.rescale import resize

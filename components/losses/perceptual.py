@@ -11,7 +11,7 @@ from torch.nn import functional as F
 
 from components.layers.conv import conv3x3
 from components.layers.pretrained.backbone import HUB_FILENAME, HUB_PREFIX, parse_hub_weights
-from components.layers.pretrained.backbone_encoder import FrozenBackbone
+from components.layers.pretrained.frozen_backbone import FrozenBackbone
 from components.layers.pretrained.vgg import CONVS, Backbone, load_weights
 from components.ops.grid import at_least_float32
 from components.ops.image.rescale import antialias_downsample

@@ -11,7 +11,7 @@ from components.baselines import KeypointBaselines
 from components.ops.image.isotropic import aspect_ratio, axis_scales
 from components.ops.stats.aggregate import aggregate_frames, aggregate_steps
 from registry.contract import Batch, Landmarks, Outputs, need
-from registry.evaluation.rows import pair_names
+from registry.evaluation.keypoint_names import pair_names
 from registry.findings import Finding
 from registry.type_aliases import Array
 

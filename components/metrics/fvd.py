@@ -12,7 +12,7 @@ from components.metrics._base import context_length
 from components.metrics.embedding_distance import frechet_distance
 from registry.contract import Batch, Outputs, need
 from registry.errors import MissingWeightsError, prefix_errors
-from registry.io.downloads import read_weights
+from registry.io.external_weights import read_weights
 from registry.roles import METRICS
 
 JACKKNIFE_GROUPS = 10  # groups of clips; the interval comes from leaving out one at a time

@@ -9,7 +9,8 @@ from torch import Tensor, nn
 
 from components.metrics._base import ImageScore
 from registry.errors import ConfigError, prefix_errors
-from registry.io.downloads import local_state_dict, read_weights, torchvision_state_dict
+from registry.io.downloads import local_state_dict, torchvision_state_dict
+from registry.io.external_weights import read_weights
 from registry.roles import METRICS
 
 # the convolutions before the last ReLU: index in torchvision's ``features`` -> slice of the network

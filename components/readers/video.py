@@ -44,11 +44,11 @@ from components.data.tracking.subjects.find import (
     STUDENT_FINDER,
     TRACKED_FINDER,
     check_classes,
-    find_in_region,
     find_subjects,
     finder_name,
 )
 from components.data.tracking.subjects.footage import Footage
+from components.data.tracking.subjects.in_regions import find_in_region
 from components.data.tracking.subjects.selection import Selection, divide_selection
 from registry.conditions import only_with
 from registry.errors import OptionError

@@ -1,17 +1,14 @@
-"""What the trial step asks of a pipeline that a user has written.
-
-Name the part of a config that holds a module or a parameter, or in which an error arose.
-"""
+"""What the trial step asks of a pipeline that a user has written."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from traceback import walk_tb
 from typing import Any
 
 from torch import Tensor, nn
 
-from registry.build import is_component, resolve
-from registry.composition.completion import describe_wrong_count, without_trace
+from registry.build import resolve
+from registry.composition.completion import without_trace
+from registry.composition.landmark_count import describe_wrong_count
 from registry.composition.misfit import get_node
 from registry.composition.published import build_as_published, find_training_parts
 from registry.errors import ConfigError, format_error
@@ -115,33 +112,3 @@ def _use_as_published(model: Any, images: Tensor) -> None:
         forecast(images[:, None].expand(-1, max(model.frames, 1), -1, -1, -1), 1)
     elif renderer := find_method(model, "renderer"):
         renderer(images)(landmarks)
-
-
-def describe_owner(cfg: Mapping[str, Any], path: str) -> str:
-    """Describe the innermost component of a config that holds a module or a parameter."""
-    while path:
-        if description := describe_component(cfg, path):
-            return description
-        path = path.rpartition(".")[0]
-    return "the model"
-
-
-def find_failing_component(
-    error: BaseException, components: Mapping[str, Any], cfg: Mapping[str, Any]
-) -> str:
-    """Describe the innermost component of the config in the traceback of an error."""
-    paths = {id(part): path for path, part in components.items()}
-    description = "the training step"
-    for frame, _ in walk_tb(error.__traceback__):
-        instance = frame.f_locals.get("self")
-        path = paths.get(id(instance), "")
-        if instance is not None and path and (name := describe_component(cfg, path)):
-            description = name
-    return description
-
-
-def describe_component(cfg: Any, path: str) -> str | None:
-    """Return ``model.encoder (encoders/unet)`` for a module's path; None if not in the config."""
-    key = path.replace("pipeline", "model", 1)
-    node = get_node(cfg, key)
-    return f"{key} ({node['type']})" if is_component(node) else None

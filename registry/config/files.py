@@ -12,7 +12,8 @@ from registry.config.inheritance import BASE_KEY, MERGED_KEYS, ConfigFile
 from registry.config.locations import SHIPPED_CONFIG_DIR, locate_config
 from registry.config.runner_keys import UNSUPPORTED_KEYS, check_keys, unsupported_key_error
 from registry.config.sections import SECTION_NAMES
-from registry.config.syntax import YAML_SUFFIXES, bound_names, read_json
+from registry.config.syntax import YAML_SUFFIXES, read_json
+from registry.config.variables import bound_names
 from registry.errors import ConfigError, did_you_mean, format_error, prefix_errors
 from registry.findings import Finding, warn
 from registry.image_size import is_pair, require_square

@@ -28,9 +28,9 @@ from registry.config.syntax import (
     find_copied_keys,
     find_used_names,
     parse_config,
-    pin_variables,
     read_text,
 )
+from registry.config.variables import pin_variables
 from registry.errors import ConfigError, prefix_errors
 from registry.typecheck import check_json_types
 

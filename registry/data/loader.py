@@ -2,13 +2,10 @@
 
 Sample n of a run is item n mod len of epoch n // len, in that epoch's order and with a random
 generator of its own. So results do not depend on workers, ranks or where a run was resumed.
-
-How many loader processes fit the shared memory, of which Docker gives a container 64 MB.
 """
 
 import multiprocessing
 import os
-import shutil
 import signal
 import sys
 import threading
@@ -22,7 +19,6 @@ from typing import Any
 import numpy as np
 import torch
 from torch import Tensor
-from torch import distributed as dist
 from torch.utils.data import DataLoader, Dataset, Sampler, default_collate
 
 from registry.build import build
@@ -31,13 +27,9 @@ from registry.config.sections import Data
 from registry.contract import Batch
 from registry.data.deferred_images import DeferredImages, identify_rows
 from registry.data.finder_masks import FINDER_MASK_KEYS, apply_transform, sample_with_masks
+from registry.data.shared_memory import fit_workers
 from registry.errors import ConfigError
 from registry.runtime.device import select_device
-
-SHARED_MEMORY = Path("/dev/shm")  # through which torch's workers hand over their batches on Linux
-BATCHES_PER_WORKER = 2  # torch's prefetch_factor
-BATCHES_IN_USE = 2  # a loop still holds one batch while it takes the next
-USABLE_SHARE = 0.9  # items may differ in size
 
 
 @dataclass(frozen=True, slots=True)
@@ -480,21 +472,3 @@ def evenly_spaced(length: int, limit: int | None) -> list[int]:
     if limit is None or limit >= length:
         return list(range(length))
     return [round(i * (length - 1) / max(limit - 1, 1)) for i in range(limit)]
-
-
-def fit_workers(workers: int, measure_batch: Callable[[], int]) -> int:
-    """Return at most ``workers``: as many as the free shared memory has room for, perhaps none.
-
-    Args:
-        workers: the wanted number.
-        measure_batch: returns the bytes of a batch.
-    """
-    if not workers or not SHARED_MEMORY.is_dir():
-        return workers
-    total, _, free = shutil.disk_usage(SHARED_MEMORY)
-    if not total:  # a tmpfs without a limit
-        return workers
-    # they start their loaders at the same moment, and may all be on this machine
-    processes = dist.get_world_size() if dist.is_available() and dist.is_initialized() else 1
-    batches = int(USABLE_SHARE * free / processes / max(measure_batch(), 1))
-    return max(min(workers, (batches - BATCHES_IN_USE) // BATCHES_PER_WORKER), 0)

@@ -12,8 +12,6 @@ of this library names the attributes to which ``update`` adds in ``_tallies``, a
 in ``_fit_tallies``; those that ``guess`` reads are also in ``_guess_tallies``. They hold no images.
 An observer of this library reduces each batch to a tuple with ``_condense``, to grey images at
 most, and the first process adds its fields with ``_absorb``.
-
-The baseline of every forecast: repeat the last frame that the model was given.
 """
 
 import copy
@@ -33,16 +31,15 @@ from torch import Tensor, nn
 from torch import distributed as dist
 
 from registry.config.sections import parse_section
-from registry.contract import Batch, Outputs, map_tensors
-from registry.data.loader import LazyDatasets, evenly_spaced, iter_batches, sample_fixed, to_batch
+from registry.contract import Batch, map_tensors
+from registry.data.loader import LazyDatasets, evenly_spaced, iter_batches, to_batch
+from registry.evaluation.last_frame import can_score
 from registry.protocols import BatchPredictor, Metric
 from registry.runtime.allocator import release_freed_memory
 from registry.runtime.progress import progress_bar
 from registry.runtime.work_sharing import map_distributed
-from registry.signatures import find_method
 from registry.typecheck import is_shipped
 
-NAME = "copy_last"
 Metrics = dict[str, Metric]
 
 RELEASE_EVERY = 20  # batches
@@ -378,37 +375,3 @@ def _join(earlier: Any, later: Any) -> Any:
     if isinstance(earlier, Tensor) and isinstance(later, Tensor):
         later = later.to(earlier.device)
     return earlier + later
-
-
-@dataclass(frozen=True, slots=True)
-class CopyLast:
-    """Predicts no motion after the first ``num_given`` frames of a clip (B, T, 3, H, W)."""
-
-    num_given: int
-
-    def __call__(self, batch: Batch) -> Outputs:
-        if batch.frames is None:
-            return Outputs()
-        length = batch.frames.shape[1]
-        num_given = min(self.num_given, length - 1)
-        last = batch.frames[:, num_given - 1 : num_given]
-        return Outputs(frames=last.expand(-1, length - num_given, -1, -1, -1))
-
-
-def can_score(metric: Metric, predictor: BatchPredictor) -> bool:
-    """Return whether a predictor gives what a metric reads; that baseline has only frames."""
-    if not isinstance(predictor, CopyLast):
-        return True
-    fields = [field for field in metric.reads if not field.startswith("batch.")]
-    return bool(fields) and all("frames" in field.split("|") for field in fields)
-
-
-def with_last_frame(
-    baselines: Mapping[str, BatchPredictor], pipeline: Any, dataset: Any
-) -> dict[str, BatchPredictor]:
-    """Return a pipeline's baselines, and this one if it forecasts the clips of a dataset."""
-    has_it = any(name.replace(" ", "_") == NAME for name in baselines)
-    forecasts = find_method(pipeline, "forecast")
-    if has_it or not forecasts or len(sample_fixed(dataset, 0).get("frames", ())) < 2:
-        return dict(baselines)
-    return {NAME: CopyLast(max(pipeline.frames, 1)), **baselines}

@@ -1,19 +1,13 @@
-"""Join the process group of torchrun, Slurm or MPI.
-
-Find the network interface through which the nodes of a run reach each other.
-"""
+"""Join the process group of torchrun, Slurm or MPI."""
 
 import os
 import platform
 import re
-import socket
 import subprocess
-import sys
 import time
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Iterator
+from contextlib import contextmanager
 from datetime import timedelta
-from ipaddress import ip_address
 from typing import Any
 
 import torch
@@ -22,13 +16,11 @@ from torch.distributed.distributed_c10d import PrefixStore
 from torch.distributed.rendezvous import rendezvous
 
 from registry.errors import ConfigError, RunError
-from registry.runtime import progress
+from registry.runtime import network, progress
 from registry.runtime.device import check_gpu, select_device
 from registry.runtime.heartbeat import INTERFACE_ADVICE, Heartbeat, shorten_error
 from registry.wording import format_count
 
-RETRY_SECONDS = 0.2
-CONNECT_SECONDS = 5.0
 RENDEZVOUS_TIMEOUT = timedelta(minutes=10)  # until all processes have started
 # Never reached: a process that waits for the first one to evaluate must not time out. Dead and
 # hanging processes are detected by Heartbeat.
@@ -160,11 +152,11 @@ def _meet(launcher: str) -> tuple[Any, int, int]:
     try:
         port = int(os.environ["MASTER_PORT"])
         if int(os.environ["RANK"]):  # torch's client would try for longer than its timeout
-            wait_for_server(host, port, deadline)
+            network.wait_for_server(host, port, deadline)
         store, rank, world_size = next(rendezvous("env://", timeout=RENDEZVOUS_TIMEOUT))
         if launcher == "slurm":
             _check_same_job(store, rank)
-        address = source_address(host, port)
+        address = network.source_address(host, port)
         addresses = _exchange_addresses(store, address, rank, world_size, deadline)
     except RunError:
         raise
@@ -177,7 +169,7 @@ def _meet(launcher: str) -> tuple[Any, int, int]:
             "Start as many as WORLD_SIZE says, with the same MASTER_ADDR and MASTER_PORT."
         ) from error
     # gloo would listen at the address of the host's own name, which is often a loopback address
-    if interface := choose_interface(addresses, rank, port):
+    if interface := network.choose_interface(addresses, rank, port):
         os.environ.setdefault("GLOO_SOCKET_IFNAME", interface)
     return store, rank, world_size
 
@@ -300,55 +292,3 @@ def copy_buffers_of_first_process(module: torch.nn.Module) -> None:
     dist.broadcast_object_list(shared)
     for name, value in shared[0].items():
         buffers[name].copy_(value)
-
-
-def wait_for_server(host: str, port: int, deadline: float) -> None:
-    """Return once a server accepts connections; ``deadline`` is a time of ``time.monotonic``.
-
-    Raises:
-        OSError: that of the last attempt.
-    """
-    while True:
-        try:
-            socket.create_connection((host, port), CONNECT_SECONDS).close()
-            return
-        except OSError:
-            if time.monotonic() > deadline:
-                raise
-        time.sleep(RETRY_SECONDS)
-
-
-def source_address(host: str, port: int) -> str:
-    """Return the address from which this machine would reach a host; empty without a route."""
-    for family in (socket.AF_INET, socket.AF_INET6):
-        with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as probe:
-            probe.connect((host, port))  # sends nothing
-            return str(probe.getsockname()[0])
-    return ""
-
-
-def choose_interface(addresses: Sequence[str], rank: int, port: int) -> str | None:
-    """Return the interface that leads to the other nodes; None on one node, or if it is unknown.
-
-    Args:
-        addresses: for each process, its `source_address` towards the first node.
-        rank: the index of this process.
-        port: of the first node.
-    """
-    external = [each for each in addresses if each and not ip_address(each).is_loopback]
-    if len(set(addresses)) == 1 or not external:
-        return None
-    own = addresses[rank]
-    if own not in external:  # the first node may know its own name as a loopback address
-        own = source_address(external[0], port)
-    return find_interface(own) if own else None
-
-
-def find_interface(address: str) -> str | None:
-    """Return the name of the interface that has an address; None outside Linux."""
-    import psutil
-
-    for name, own in psutil.net_if_addrs().items() if sys.platform == "linux" else ():
-        if any(each.address.partition("%")[0] == address for each in own):  # IPv6 adds its scope
-            return str(name)
-    return None

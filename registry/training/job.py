@@ -1,18 +1,14 @@
-"""One training run in one folder: its model, data and checkpoints.
-
-A few images of a dataset, on which a network in a lower precision is checked.
-"""
+"""One training run in one folder: its model, data and checkpoints."""
 
 import copy
 import json
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import torch
 from mmengine.dist import get_dist_info, get_rank
-from torch import Tensor, nn
+from torch import nn
 from torch.optim.swa_utils import AveragedModel
 
 from registry.build import build, build_initialized, build_model
@@ -21,8 +17,9 @@ from registry.composition.inferences import get_inferences
 from registry.config.runner_keys import runner_settings
 from registry.config.sections import Data, Train, parse_section
 from registry.data.feature_cache import FeatureCache, use_feature_cache
-from registry.data.loader import LazyDatasets, collate, evenly_spaced, sample_fixed, to_batch
+from registry.data.loader import LazyDatasets
 from registry.data.record_framing import list_finders, match_prior_to_frames, record_framing
+from registry.data.sample_images import sample_images
 from registry.evaluation.evaluator import build_split_metrics, evaluate, write_metrics
 from registry.evaluation.rows import name_scores
 from registry.field_checks import drop_unscorable
@@ -36,7 +33,6 @@ from registry.runtime.device import select_device
 from registry.runtime.distributed import copy_buffers_of_first_process, log_rank_zero, show_status
 from registry.runtime.modules import to_channels_last
 from registry.runtime.precision import EXACT, PRECISION_KEY, choose_precision, describe_precisions
-from registry.runtime.process_state import use_fixed_random_numbers
 from registry.training import job_state
 from registry.training.engine.dashboards import Dashboards
 from registry.training.initial_weights import CREDITS_KEY, FindWeights, load_initial_weights
@@ -264,22 +260,3 @@ class Job:
         job_state.restore(self, state, runner)
         self.iteration = int(state["iteration"])
         return self.iteration
-
-
-def sample_images(dataset: Any, count: int) -> list[Tensor]:
-    """Return up to ``count`` evenly spaced images (3, H, W) in [0, 1]; none if there are none."""
-    # A user's dataset may need its `prepare` first. Training reports any other error.
-    with use_fixed_random_numbers(), suppress(Exception):
-        return _read_images(dataset, count)
-    return []
-
-
-def _read_images(dataset: Any, count: int) -> list[Tensor]:
-    images = []
-    for index in evenly_spaced(0 if dataset is None else len(dataset), count):
-        batch = to_batch(collate([sample_fixed(dataset, index)]), torch.device("cpu"))
-        if batch.driving is not None:
-            images.append(batch.driving[0])
-        elif batch.frames is not None:
-            images.append(batch.frames[0, 0])
-    return images

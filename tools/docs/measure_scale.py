@@ -29,8 +29,9 @@ from registry.contract import Batch, Encoding
 from registry.data.digests import digest_training_data
 from registry.data.feature_cache import FeatureCache
 from registry.data.loader import LazyDatasets, SeededDataset
-from registry.evaluation.evaluator import PredictionCache, evaluate
+from registry.evaluation.evaluator import evaluate
 from registry.evaluation.leakage import LeakageDetector
+from registry.evaluation.prediction_cache import PredictionCache
 from registry.runtime.allocator import peak_memory
 from registry.type_aliases import Array
 from tools.benchmarks.processes import Checkout

@@ -16,7 +16,7 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from components.ops.grid import plane
-from components.ops.stats.patch_features import apply_readout, fit_readout, unit_patches
+from components.ops.stats.patch_readout import apply_readout, fit_readout, unit_patches
 from registry.type_aliases import Array
 
 NUM_NEAREST_VIEWS = 6

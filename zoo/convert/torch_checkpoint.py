@@ -11,7 +11,7 @@ from torch import Tensor
 
 from registry.errors import ConfigError
 from registry.io.checkpoint import is_dense_tensor
-from registry.io.downloads import read_weights
+from registry.io.external_weights import read_weights
 
 State = dict[str, Tensor]
 # regular expression for the start of a key -> its replacement; None drops the key

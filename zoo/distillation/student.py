@@ -19,7 +19,7 @@ from components.data.media.video import VideoReader
 from components.data.pseudo_labels import select_labels
 from components.data.store.reader import FrameStore, is_prepared
 from components.data.store.student_examples import iter_originals, select_sure
-from components.data.store.training_masks import ANY_ROTATION_DEG
+from components.data.store.view_direction import ANY_ROTATION_DEG
 from components.data.tracking.motion.cuts import are_photographs, sample_cuts
 from components.data.tracking.motion.keyframe_choice import FrameId, select_spans
 from components.data.tracking.motion.windows import box_centers, mask_box, window_around

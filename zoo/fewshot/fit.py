@@ -37,7 +37,8 @@ from zoo.fewshot.recipe import DEFAULT_RECIPE, Recipe, load_recipe
 from zoo.fewshot.settings import choose_recipe, find_obstacle, load_chosen_recipe
 from zoo.fewshot.training import warm_start
 from zoo.fewshot.training.assembly import Assembler
-from zoo.fewshot.training.stage_loop import teach_tracks, train_stages
+from zoo.fewshot.training.pseudo_labels import teach_tracks
+from zoo.fewshot.training.stage_loop import train_stages
 from zoo.models.load import load
 from zoo.models.model import Model
 from zoo.training.labels.label_table import (

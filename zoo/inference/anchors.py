@@ -8,7 +8,8 @@ from pathlib import Path
 import numpy as np
 
 from components.data.formats.detect_format import read_labels
-from components.data.formats.labels import Labels, list_frames
+from components.data.formats.frame_names import list_frames
+from components.data.formats.labels import Labels
 from components.data.formats.regions import Region, Regions
 from components.data.media.files import is_video, natural_sort_key, recording_name
 from components.data.media.recording import Recording

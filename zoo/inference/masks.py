@@ -9,7 +9,7 @@ import cv2
 import numpy as np
 import torch
 
-from components.data.formats.labels import FrameNames
+from components.data.formats.frame_names import FrameNames
 from components.data.media.files import recording_name
 from components.data.media.grayscale import expand_gray
 from components.data.media.recording import Recording

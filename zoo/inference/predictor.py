@@ -47,7 +47,6 @@ from registry.thresholds import MAX_FLOW_INTERVAL
 from registry.type_aliases import Array
 from registry.wording import format_count
 from zoo.inference.assembly import (
-    add_findings,
     filter_tracks,
     list_problems,
     make_tracks,
@@ -55,7 +54,6 @@ from zoo.inference.assembly import (
     renumber_switch,
     report_crossing,
     report_cuts,
-    report_ignored,
 )
 from zoo.inference.chain.backend import MIN_PASSES, accelerate
 from zoo.inference.chain.counting import count_individuals
@@ -85,6 +83,8 @@ from zoo.inference.search import (
     with_shortcuts,
 )
 from zoo.inference.student import StudentChain, is_student, make_observer
+from zoo.inference.student_findings import add_findings
+from zoo.inference.timing import report_ignored
 from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
 from zoo.results.tracks import Tracks

@@ -32,11 +32,11 @@ from registry.protocols import TopDownModel, with_defaults
 from registry.typecheck import is_shipped
 from zoo.catalog.abilities import METHODS, advise_models
 from zoo.catalog.entry import Entry
+from zoo.models.given_images import to_floats
 from zoo.models.inference_methods import (
     autocast_to_weights,
     keep_modes,
     run_inference,
-    to_floats,
     wrap_inference_methods,
 )
 from zoo.models.preprocess import Images, Preprocess, PreprocessedImages

@@ -16,7 +16,8 @@ from typing import Any
 
 import numpy as np
 
-from components.data.formats.labels import MISSING, VISIBLE, FrameNames
+from components.data.formats.frame_names import FrameNames
+from components.data.formats.labels import MISSING, VISIBLE
 from components.data.formats.text import read_text
 from registry.assignment import match
 from registry.io.atomic import write_json

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from PIL import Image
 
-from components.data.formats.labels import FrameNames
+from components.data.formats.frame_names import FrameNames
 from components.data.media.own_results import DIGEST_FILE
 from registry.io.atomic import shorten, translate_disk_errors
 from registry.runtime.progress import track_progress

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import numpy as np
 
-from components.data.formats.labels import FrameNames, Labels, list_frames, names_in
+from components.data.formats.frame_names import FrameNames, list_frames, names_in
+from components.data.formats.labels import Labels
 from components.data.formats.limits import MAX_POINTS
 from components.data.media.files import natural_sort_key
 from components.data.sources.label_matching import (

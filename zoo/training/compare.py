@@ -1,9 +1,5 @@
-"""Compare configs and their settings: plan the runs, train them, and report.
+"""Compare configs and their settings: plan the runs, train them, and report."""
 
-Train and score the runs of a comparison.
-"""
-
-import hashlib
 import json
 import os
 from collections.abc import Collection, Mapping, Sequence
@@ -17,35 +13,21 @@ import torch
 from registry.advice import public_function
 from registry.config.data_override import locate_data
 from registry.config.loaded import ConfigRef
-from registry.errors import ConfigError, RunError
-from registry.io.atomic import write_json
-from registry.io.folders import FileKind, check_output, claim_folder, lock_file_of
-from registry.io.locks import exclusive_lock
+from registry.errors import ConfigError
+from registry.io.folders import FileKind, check_output, claim_folder
 from registry.limits import MAX_MINUTES, refuse_above
 from registry.runtime.distributed import init_independent_ranks
 from registry.runtime.progress import write_line
-from registry.training.runner import train, train_and_evaluate
-from registry.training.stages import DIGEST_LENGTH, digest_settings, untrained_init_configs
 from registry.type_aliases import PathLike
-from zoo.evaluation.label_free_scores import score_without_labels
-from zoo.models.runs import training_seconds
-from zoo.reports.paired_differences import FRAME_SCORES_FILE, collect_frame_scores, find_differences
+from zoo.reports.paired_differences import find_differences
 from zoo.reports.result_tables import summarize_comparison, write_comparison
-from zoo.training.comparison.budget import (
-    MAIN_STAGE,
-    apply_plan,
-    check_resumable,
-    collect_stages,
-    discard_outdated_scores,
-    get_plan,
-)
-from zoo.training.comparison.runs import STEPS_KEY, SweepRun, add_switches, plan_runs, resolve_runs
+from zoo.training.comparison.budget import check_resumable, discard_outdated_scores
+from zoo.training.comparison.execution import run_sequentially
+from zoo.training.comparison.runs import add_switches, plan_runs, resolve_runs
 from zoo.training.comparison.shared_data import share_data, takes_poses
-from zoo.training.initial_weights import initial_weights
 from zoo.training.process_pool import run_in_processes
 from zoo.training.train import experiment_context
 
-FIRST_STAGES_DIR = "first_stages"
 PAPER_CONFIGS = ("factorized_video", "keypointgan_video", "fomm_video_flow")
 TABLES = FileKind(
     "comparison", (".md", ".html", ".json"), rb'(\A# |<h1>)\d+ runs|\A\{\s+"minutes": '
@@ -219,63 +201,3 @@ def _choose_paper_configs(data: PathLike | None, keypoints: PathLike | None) -> 
             f"--poses, or name the other two: {PAPER_CONFIGS[0]} {PAPER_CONFIGS[2]}."
         )
     return PAPER_CONFIGS
-
-
-def run_sequentially(runs: Sequence[SweepRun]) -> None:
-    """Train and score those runs that are not finished."""
-    for number, run in enumerate(runs, 1):
-        if not run.is_finished():
-            write_line(f"run {number} of {len(runs)}: {run.name}")
-            result = _train_and_score(run)
-            write_json(run.folder / "result.json", result)
-
-
-def _train_and_score(run: SweepRun) -> dict[str, Any]:
-    """Train or resume a run, score it, and return the content of its result.json."""
-    result: dict[str, Any] = {"name": run.name, "group": run.group}
-    result |= {"options": {**run.options, **run.switch}, "config": run.config}
-    result["folder"] = f"{run.folder.name}/{MAIN_STAGE}"
-    work_dir = run.folder / MAIN_STAGE
-    try:
-        plan = get_plan(run)
-        cfg = apply_plan(run.load_config(), plan)
-        result["timed"] = STEPS_KEY not in plan["given"]
-        init_root = _train_first_stages(cfg, work_dir, run.folder.parent)
-        job = train_and_evaluate(
-            cfg,
-            work_dir,
-            resume="auto",
-            init_root=init_root,
-            find_weights=initial_weights,
-            source=str(run.config),
-        )
-        label_free = score_without_labels(job.evaluated(), cfg, job.datasets, job._start)
-    except (FloatingPointError, RunError) as error:
-        write_line(f"{run.name} failed: {error}")
-        return {**result, "failed": str(error)}
-    write_json(run.folder / FRAME_SCORES_FILE, collect_frame_scores(job.metrics, job.rows))
-    folders = [work_dir, *(init_root / name for name in collect_stages(cfg) if name != MAIN_STAGE)]
-    panels = sorted((work_dir / "panels").glob("*.png"))
-    return {
-        **result,
-        "iterations": cfg["train"]["iterations"],
-        "minutes": sum(map(training_seconds, folders)) / 60,
-        "panel": panels[-1].relative_to(run.folder.parent).as_posix() if panels else None,
-        "scores": job.rows,
-        "label_free": label_free,
-        "left_out": job.left_out,
-    }
-
-
-def _train_first_stages(cfg: Mapping[str, Any], work_dir: Path, out: Path) -> Path:
-    """Train the configs that a run starts from, unless another run has; return their folder."""
-    if any((work_dir.parent / name).is_dir() for name in cfg.get("origins", {})):
-        return work_dir.parent  # where releases before 0.11.0 have trained them, for each run
-    digests = "".join(map(digest_settings, cfg.get("origins", {}).values()))
-    root = out / FIRST_STAGES_DIR / hashlib.sha256(digests.encode()).hexdigest()[:DIGEST_LENGTH]
-    if digests and not (work_dir / "last.pth").is_file():
-        with exclusive_lock(lock_file_of(root)):  # waits for a process that needs the same ones
-            for name, folder, init_cfg in untrained_init_configs(cfg, work_dir, root, {}):
-                write_line(f"training {name} first, for all runs that start from it")
-                train(init_cfg, folder, resume="auto", find_weights=initial_weights)
-    return root

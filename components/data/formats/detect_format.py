@@ -1,7 +1,4 @@
-"""Read labels or results in any supported format.
-
-The XML files of dlib's imglab are read here, and every other format by a module of its own.
-"""
+"""Read labels or results in any supported format."""
 
 import os
 from collections.abc import Callable
@@ -14,30 +11,20 @@ import numpy as np
 from components.data.formats.coco import read_coco
 from components.data.formats.csv_tables import read_table
 from components.data.formats.deeplabcut import read_deeplabcut
+from components.data.formats.frame_names import list_frames
 from components.data.formats.hdf5 import open_hdf5
+from components.data.formats.imglab import read_imglab
 from components.data.formats.labelling_tools.cvat import is_cvat, read_cvat
 from components.data.formats.labelling_tools.label_studio import is_label_studio, read_label_studio
-from components.data.formats.labels import (
-    VISIBLE,
-    Labels,
-    NamedPoints,
-    from_named_points,
-    list_frames,
-)
+from components.data.formats.labels import Labels
 from components.data.formats.landmark_dumps import is_landmark_dump, read_landmark_dump
 from components.data.formats.npz import read_npz
 from components.data.formats.nwb import read_nwb
 from components.data.formats.pose_tables import read_pose_table
 from components.data.formats.pts import read_pts
 from components.data.formats.sleap import is_analysis_file, read_sleap
-from components.data.formats.text import (
-    explain_errors,
-    local_name,
-    read_text,
-    read_xml,
-)
+from components.data.formats.text import read_text
 from components.data.formats.yolo import is_yolo, read_yolo_dataset
-from registry.type_aliases import PathLike
 
 EXPORT_FILES = ("annotations.xml", "result.json", "annotations/person_keypoints_*.json")
 
@@ -155,26 +142,3 @@ def hide_stand_ins(labels: Labels, path: str | os.PathLike[str], is_result: bool
         scores=None if labels.scores is None else np.where(is_hidden, np.nan, labels.scores),
         notes=(*labels.notes, note),
     )
-
-
-def read_imglab(path: PathLike) -> Labels:
-    """Read one instance per box that has parts; pixels count from 0.
-
-    Raises:
-        FileNotFoundError: the file does not exist.
-        ValueError: it is not an imglab file, has no box with parts, or exceeds a size limit.
-    """
-    instances = []
-    with explain_errors(path, "a file of imglab", "Correct it."):
-        for image in read_xml(path).iter("image"):
-            for box in image.iterfind("box[part]"):
-                file, parts = local_name(image.attrib["file"]), box.findall("part")
-                points = {
-                    part.attrib["name"]: (float(part.attrib["x"]), float(part.attrib["y"]), VISIBLE)
-                    for part in parts
-                }
-                if len(points) < len(parts):
-                    raise ValueError(f"a box of '{file}' has two parts of one name. Rename one.")
-                instances.append(NamedPoints(file, (0, 0), points))
-    names = sorted({name for each in instances for name in each.points})
-    return from_named_points(path, instances, names)

@@ -5,70 +5,26 @@ optional extra, while every dataset needs labels. It keeps Python objects for ea
 take kilobytes where a recording has millions. It knows a frame only as an index into a video, while
 a table has only names until they are matched. And it has no flag for a point that is placed but
 occluded.
-
-The names of frames: those of a video take no memory, however long it is.
 """
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
-from typing import Any, NamedTuple, overload
+from typing import Any, NamedTuple
 
 import numpy as np
 
 from components.data.formats.limits import check_shape
 from components.data.formats.regions import Region, Regions
-from components.data.formats.spreadsheet import is_image_name
 from registry.instances import PossibleIdSwitch
 from registry.type_aliases import Array, PathLike
-from registry.wording import list_some
 
-MAX_LISTED_FRAMES = 5
 SCORER = "keypoint-zoo"  # the author of a result, in the formats that name one
 MISSING, OCCLUDED, VISIBLE = 0, 1, 2  # COCO's flags
 _PER_POINT = ("xy", "occluded", "filled", "scores")
 _PER_ROW = ("frame_ids", "individual_ids", "instance_scores", "boxes", "areas", "is_crowd")
 _PER_FRAME = ("sizes", "times", "places")
-
-
-@dataclass(frozen=True)
-class FrameNames(Sequence[str]):
-    """The names ``PREFIX/000000``, ``PREFIX/000001``, ... of a video's frames, made on demand."""
-
-    prefix: str
-    length: int
-
-    def __eq__(self, other: object) -> bool:
-        if isinstance(other, FrameNames):
-            return (self.prefix, self.length) == (other.prefix, other.length)
-        return self[:] == other if isinstance(other, list) else NotImplemented
-
-    def __len__(self) -> int:
-        return self.length
-
-    @overload
-    def __getitem__(self, index: int) -> str: ...
-
-    @overload
-    def __getitem__(self, index: slice) -> list[str]: ...
-
-    def __getitem__(self, index: int | slice) -> str | list[str]:
-        if isinstance(index, slice):
-            return [self[t] for t in range(self.length)[index]]
-        return f"{self.prefix}/{range(self.length)[index]:06d}"
-
-
-def names_in(media: str | Sequence[str], length: int) -> Sequence[str]:
-    """Return the names of the first ``length`` frames of a video, or of some image files."""
-    if isinstance(media, str) and not (length == 1 and is_image_name(media)):
-        return FrameNames(Path(media).stem, length)
-    return [Path(file).name for file in ([media] if isinstance(media, str) else media[:length])]
-
-
-def list_frames(names: Iterable[str]) -> str:
-    """Return the first distinct names, quoted, and how many more there are."""
-    return list_some((f"'{name}'" for name in dict.fromkeys(names)), MAX_LISTED_FRAMES)
 
 
 class Source(NamedTuple):

@@ -10,7 +10,8 @@ from zipfile import BadZipFile
 
 import numpy as np
 
-from components.data.formats.labels import FrameNames, Labels, filled_to_dense, from_dense, to_dense
+from components.data.formats.frame_names import FrameNames
+from components.data.formats.labels import Labels, filled_to_dense, from_dense, to_dense
 from components.data.formats.regions import Regions, parse_regions
 from registry.instances import PossibleIdSwitch
 

@@ -9,15 +9,9 @@ from uuid import uuid4
 
 import numpy as np
 
+from components.data.formats.frame_names import names_in
 from components.data.formats.hdf5 import check_dataset_sizes, import_extra, open_hdf5, walk
-from components.data.formats.labels import (
-    SCORER,
-    Labels,
-    from_dense,
-    mean_rate,
-    names_in,
-    to_scored_points,
-)
+from components.data.formats.labels import SCORER, Labels, from_dense, mean_rate, to_scored_points
 from registry.type_aliases import Array, PathLike
 
 CALIBRATED = "calibrated: the probability that a point is shown, and within 5 % of its crop's side"

@@ -1,23 +1,16 @@
-"""Decode videos and animated GIFs with PyAV; `VideoReader` is the interface for other modules.
-
-Turn and mirror a decoded frame as its display matrix says, like the `ffmpeg` program.
-
-It follows libavutil/display.h, and the option `autorotate` in fftools/ffmpeg_filter.c.
-"""
+"""Decode videos and animated GIFs with PyAV; `VideoReader` is the interface for other modules."""
 
 import bisect
 import contextlib
 import functools
 import gc
 import itertools
-import math
 import os
-import struct
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from fractions import Fraction
 from pathlib import Path
-from typing import Any, NamedTuple, cast
+from typing import Any, cast
 
 import av
 import cv2
@@ -27,6 +20,7 @@ from numpy.typing import NDArray
 
 from components.data.media import gif
 from components.data.media.bit_depth import estimate_white_level, sample_indices, to_uint8
+from components.data.media.display_matrix import Orientation
 from components.data.media.images import Pixels
 from components.data.media.limits import MAX_FRAME_PIXELS, check_pixel_count
 from components.data.media.resize import fit_image
@@ -44,11 +38,6 @@ from components.data.media.video_container import (
     scan_packets,
 )
 
-_QUARTER_TURNS = {
-    90: cv2.ROTATE_90_CLOCKWISE,
-    180: cv2.ROTATE_180,
-    270: cv2.ROTATE_90_COUNTERCLOCKWISE,
-}
 _BLACK, _WHITE, _NEUTRAL_CHROMA = 16, 235, 128  # in the limited range. Source: ITU-R BT.601
 _COMMON_FORMATS = ("yuv420p", "yuvj420p", "yuv444p")
 _BICUBIC, _AREA_WITH_FULL_CHROMA = 0x4, 0x2020  # Source: libswscale/swscale.h
@@ -69,52 +58,6 @@ if hasattr(os, "register_at_fork"):
 # PyAV allocates each image anew, and glibc would fetch fresh pages for it, which takes a third
 # longer. Freeing one large block raises its thresholds; see M_MMAP_THRESHOLD in mallopt(3).
 np.empty(30 * 2**20, np.uint8)
-
-
-class Orientation(NamedTuple):
-    """How a stored frame is shown.
-
-    Attributes:
-        degrees: the clockwise rotation, from 0 to 359.
-        is_mirrored: whether top and bottom are exchanged before it.
-    """
-
-    degrees: int = 0
-    is_mirrored: bool = False
-
-    @classmethod
-    def of(cls, frame: av.VideoFrame) -> Orientation | None:
-        """Read a frame's matrix, if any; PyAV's `rotation` mistakes a mirror for a half turn."""
-        matrix = frame.side_data.get("DISPLAYMATRIX")
-        if matrix is None:
-            return None
-        a, b, _, c, d = struct.unpack_from("=5i", matrix)
-        if not (determinant := a * d - b * c):
-            return cls()
-        degrees = round(math.degrees(math.atan2(b / math.hypot(b, d), a / math.hypot(a, c)))) % 360
-        return cls(degrees, determinant < 0 and not degrees % 90)  # FFmpeg mirrors no oblique frame
-
-    @classmethod
-    def of_quarter_turns(cls, frame: av.VideoFrame) -> Orientation:
-        """Read only PyAV's `rotation`, and only a multiple of 90 degrees."""
-        return cls(0 if frame.rotation % 90 else -frame.rotation % 360)
-
-    @property
-    def is_oblique(self) -> bool:
-        """Whether the angle is no multiple of 90 degrees; such a frame keeps its size."""
-        return bool(self.degrees % 90)
-
-    def apply(self, image: NDArray[Any]) -> Pixels:
-        """Return an image (H, W) or (H, W, 3) as it is shown; uncovered corners are black."""
-        if self.is_mirrored:
-            image = cv2.flip(image, 0)
-        if self.is_oblique:
-            height, width = image.shape[:2]
-            affine = cv2.getRotationMatrix2D(((width - 1) / 2, (height - 1) / 2), -self.degrees, 1)
-            image = cv2.warpAffine(image, affine, (width, height))
-        elif self.degrees:
-            image = cv2.rotate(image, _QUARTER_TURNS[self.degrees])
-        return cast(Pixels, image)
 
 
 class VideoDecoder:

@@ -11,6 +11,7 @@ from typing import Any, ClassVar
 
 import numpy as np
 
+from components.data.media.displayed import read_displayed
 from components.data.media.files import is_single_image, recording_name
 from components.data.media.frame import Frame
 from components.data.media.frame_iterators import list_images
@@ -19,7 +20,7 @@ from components.data.media.images import Pixels, image_size, read_frame, read_im
 from components.data.media.part import END, check_not_empty, limit, spread
 from components.data.media.resize import fit_affine
 from components.data.media.skipped_files import report_skipped
-from components.data.media.transparency import Colour, read_displayed, read_on
+from components.data.media.transparency import Colour, read_on
 from components.data.media.video import DEFAULT_FPS, VideoReader
 from registry.findings import Finding
 from registry.instances import PossibleIdSwitch

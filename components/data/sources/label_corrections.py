@@ -10,7 +10,8 @@ from pathlib import Path
 
 import numpy as np
 
-from components.data.formats.labels import Labels, list_frames
+from components.data.formats.frame_names import list_frames
+from components.data.formats.labels import Labels
 from components.data.media.images import exif_orientation, to_upright
 from registry.type_aliases import Array
 

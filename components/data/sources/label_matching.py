@@ -14,7 +14,8 @@ from urllib.parse import unquote
 
 import numpy as np
 
-from components.data.formats.labels import Labels, Source, list_frames
+from components.data.formats.frame_names import list_frames
+from components.data.formats.labels import Labels, Source
 from components.data.formats.spreadsheet import is_image_name
 from components.data.media.files import IMAGE_SUFFIXES, VIDEO_SUFFIXES, natural_sort_key
 from components.data.media.frame_iterators import iter_video_frames

@@ -16,7 +16,8 @@ from components.data.formats.labels import MISSING, VISIBLE
 from components.data.media.grayscale import squeeze_gray
 from components.data.media.resize import Crop, cut_window, source_window
 from components.data.sources.find_clips import RecordedClip
-from components.data.store.database import encode_subject, open_database
+from components.data.store.database import open_database
+from components.data.store.subject_tables import encode_subject
 from components.data.tracking.motion.frame_cache import CachedVideoFrames
 from registry.raw import RawClip
 

@@ -14,7 +14,7 @@ from typing import NamedTuple
 import cv2
 import numpy as np
 
-from components.data.formats.labels import list_frames
+from components.data.formats.frame_names import list_frames
 from components.data.media.images import image_size, read_frame
 from components.data.media.resize import fit_affine, to_pixels
 from components.data.sources.instance_crops import INSTANCE_CLIPS

@@ -38,12 +38,12 @@ from components.data.store.database import (
     INCOMPLETE_MESSAGE,
     STORE_FILE,
     connect,
-    decode_mask,
     is_prepared,
     parse_points,
     prepare_hint,
     read_about,
 )
+from components.data.store.subject_tables import decode_mask
 from components.data.tracking.motion.background import Background
 from components.data.tracking.subjects.find import (
     FILE_FINDER,

@@ -14,7 +14,8 @@ from typing import Any
 
 from components.data.media.recording import Recording
 from components.data.store.encode import EncodedClip
-from components.data.tracking.subjects.find import ANNOUNCING_FINDERS, STUDENT_FINDER, until_network
+from components.data.tracking.subjects.find import STUDENT_FINDER
+from components.data.tracking.subjects.network_use import ANNOUNCING_FINDERS, until_network
 from registry.findings import Finding, collect_findings, format_line
 from registry.raw import RawClip
 from registry.runtime.progress import write_line

@@ -25,8 +25,6 @@ from components.data.store.database import (
     lend_missing_tables,
     open_database,
     read_about,
-    read_crops,
-    read_finders,
 )
 from components.data.store.encode import EncodedClip, encode_clip
 from components.data.store.recordings import (
@@ -37,6 +35,7 @@ from components.data.store.recordings import (
     search_in_workers,
 )
 from components.data.store.repeat import Comparison, record_search
+from components.data.store.subject_tables import read_crops, read_finders
 from components.data.tracking.motion.frame_cache import CachedVideoFrames
 from components.data.tracking.subjects.find import STUDENT_FINDER
 from registry.errors import ConfigError, RunError

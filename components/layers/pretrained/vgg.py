@@ -10,7 +10,8 @@ from safetensors import safe_open
 from torch import Tensor
 
 from registry.errors import ConfigError, MissingWeightsError
-from registry.io.downloads import read_weights, torchvision_state_dict
+from registry.io.downloads import torchvision_state_dict
+from registry.io.external_weights import read_weights
 
 Backbone = Literal["vgg16", "vgg19"]
 Weights = dict[str, tuple[Tensor, Tensor]]

@@ -9,7 +9,7 @@ import torch
 from torch import Tensor, nn
 
 from registry.composition.misfit import find_parts
-from registry.composition.pipeline_checks import describe_owner
+from registry.composition.part_names import describe_owner
 from registry.findings import Finding
 from registry.training.step import TrainModule
 from registry.wording import list_some

@@ -20,8 +20,8 @@ from registry.contract import Batch, Landmarks, Layers, MissingFieldError, Outpu
 from registry.data.loader import iter_batches, to_batch
 from registry.evaluation.batch_loop import copy_metric
 from registry.evaluation.evaluator import evaluate
-from registry.evaluation.rows import pair_names, reorder
-from registry.io.downloads import read_weights
+from registry.evaluation.keypoint_names import pair_names, reorder
+from registry.io.external_weights import read_weights
 from registry.training.job import Job
 from tests.support.tiny.component_arguments import MASK_BLEND, RECONSTRUCTION
 

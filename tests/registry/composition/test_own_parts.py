@@ -12,7 +12,7 @@ from registry.composition.inferences import get_notes
 from registry.contract import Encoding, Landmarks, Layers, need
 from registry.errors import ConfigError
 from registry.ports import Port
-from registry.testing.checks import ALL, FACTORIZED, FLOW, KEYPOINTGAN, STAND_INS
+from registry.testing.fitting import ALL, FACTORIZED, FLOW, KEYPOINTGAN, STAND_INS
 
 
 class Halved(nn.Module):

@@ -9,7 +9,8 @@ from torch import nn
 
 from components.layers.pretrained.backbone import read_backbone_weights
 from registry.initialization import LoadedTensors, init_weights
-from registry.io.downloads import read_weights, torchvision_state_dict
+from registry.io.downloads import torchvision_state_dict
+from registry.io.external_weights import read_weights
 from registry.legacy_weights import LEGACY_MAGIC
 
 STATE = {

@@ -7,6 +7,7 @@ import numpy as np
 import pytest
 import torch
 
+from registry.data import shared_memory
 from registry.data.loader import iter_batches
 from registry.errors import ConfigError, as_run_error
 from registry.runtime import distributed, workers
@@ -55,7 +56,7 @@ class Pairs:
 @pytest.mark.filterwarnings("ignore:This DataLoader will create")
 @pytest.mark.parametrize(("megabytes", "expected"), [(8, 0), (64, 3), (1024, 8)])
 def test_the_workers_of_scoring_fit_the_shared_memory(megabytes, expected, tmp_path, monkeypatch):
-    monkeypatch.setattr("registry.data.loader.SHARED_MEMORY", tmp_path)
+    monkeypatch.setattr(shared_memory, "SHARED_MEMORY", tmp_path)
     monkeypatch.setattr(shutil, "disk_usage", lambda _: (2**30, 0, megabytes * MEGABYTE))
     loader = iter_batches(Pairs(), range(6400), 64, workers=8)
     assert loader.num_workers == expected

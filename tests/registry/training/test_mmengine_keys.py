@@ -9,7 +9,7 @@ import pytest
 from mmengine.hooks import Hook
 
 import registry
-from components.hooks.summary import describe_early_end
+from components.diagnostics.schedule_notes import describe_early_end
 from registry import ConfigError, load_config
 from registry.io import checkpoint
 from registry.training.engine.custom_hooks import build_hooks

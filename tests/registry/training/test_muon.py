@@ -5,7 +5,7 @@ import torch
 
 from registry.config.loader import load_config
 from registry.errors import ConfigError
-from registry.training.optim.optimizer import Muon, orthogonalize
+from registry.training.optim.muon import Muon, orthogonalize
 from registry.training.runner import train
 from tests.support.runs import write_config
 

@@ -15,7 +15,7 @@ import numpy as np
 import pytest
 
 from components.data.formats import result_formats
-from components.data.formats.labels import FrameNames
+from components.data.formats.frame_names import FrameNames
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from registry.instances import PossibleIdSwitch

@@ -38,7 +38,7 @@ from zoo.fewshot.evaluation.cross_validation import (
     mean_baseline_errors,
 )
 from zoo.fewshot.planning.config_options import label_options, rotation_spread
-from zoo.fewshot.training.stage_loop import track_labels
+from zoo.fewshot.training.pseudo_labels import track_labels
 from zoo.training.labels.label_table import from_normalized, normalize, open_labelled
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
@@ -401,7 +401,7 @@ def test_whole_recordings_are_held_out_and_no_network_is_needed(
     session = AnnotationSession(data, NAMES)
     for clip, t in ((0, 5), (0, 25), (0, 45), (1, 10), (1, 50)):
         session.set_instances(clip, t, [page_points(session, clip, t)])
-    monkeypatch.setattr("zoo.fewshot.training.stage_loop.MIN_MASS", 0.0)
+    monkeypatch.setattr("zoo.fewshot.training.pseudo_labels.MIN_MASS", 0.0)
     monkeypatch.setattr("zoo.fewshot.detection.frames.MIN_DETECTION_SCORE", 0.0)
     assert main(["fit", str(data), "--out", str(out), *SMALL_ARGS]) == 2
     assert "the Hub cannot be reached" in capsys.readouterr().err

@@ -12,7 +12,7 @@ from imageio_ffmpeg import get_ffmpeg_exe
 from PIL import Image
 
 import zoo
-from components.data.media.decoder import Orientation
+from components.data.media.display_matrix import Orientation
 from components.data.media.recording import Recording
 from components.data.store.reader import FrameStore
 from components.datasets.frames import Frames
@@ -21,7 +21,7 @@ from tests.support.zoo_packages import loadable_package
 from zoo.cli import main
 from zoo.inference.chain.pose import PoseEstimator
 from zoo.inference.crops.cropping import Cropping
-from zoo.inference.inputs import store_crops
+from zoo.inference.crops.stored import store_crops
 from zoo.inference.predict import predict, predict_recordings, predict_to_files
 
 NUM_FRAMES = 24

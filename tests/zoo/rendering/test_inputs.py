@@ -9,8 +9,9 @@ import numpy as np
 import pytest
 from PIL import Image, ImageCms
 
+from components.data.media.displayed import read_displayed
 from components.data.media.images import image_size, read_image
-from components.data.media.transparency import read_displayed, read_rgba
+from components.data.media.transparency import read_rgba
 from zoo.cli import main
 from zoo.rendering.clip_files import open_clip, read_opacity
 

@@ -13,7 +13,7 @@ from matplotlib.figure import Figure
 from PIL import Image
 
 import zoo
-from components.data.formats.labels import FrameNames
+from components.data.formats.frame_names import FrameNames
 from components.data.media.own_results import name_of_drawn
 from components.data.media.video_writer import write_video
 from components.datasets.puppets import Puppets

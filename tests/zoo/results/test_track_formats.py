@@ -7,7 +7,7 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
-from components.data.formats.labels import FrameNames
+from components.data.formats.frame_names import FrameNames
 from components.data.formats.result_formats import FORMATS, write_result
 from components.data.media.video_writer import write_video
 from registry.instances import PossibleIdSwitch

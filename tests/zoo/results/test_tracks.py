@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 import zoo
-from components.data.formats.labels import FrameNames
+from components.data.formats.frame_names import FrameNames
 from registry.errors import ConfigError
 from registry.instances import PossibleIdSwitch
 from tests.support.tiny.tracks import make_tracks

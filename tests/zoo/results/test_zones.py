@@ -6,10 +6,10 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
-from components.data.formats.labels import FrameNames
+from components.data.formats.frame_names import FrameNames
 from components.data.formats.regions import parse_regions
 from tests.support.cases import for_each
-from zoo.annotate.result_session import find_doubts
+from zoo.results.doubtful_frames import find_doubts
 from zoo.results.output_folder import OutputFolder
 from zoo.results.tracks import Tracks
 from zoo.results.zones import find_crossings

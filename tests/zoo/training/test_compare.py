@@ -14,9 +14,8 @@ from registry.training.runner import Interrupted
 from tests.support.runs import CONFIG, SHORTEST, write_config
 from zoo.cli import main
 from zoo.reports.result_tables import comparison_tables, label_free_agreement, plot_settings
-from zoo.training import compare as compare_module
 from zoo.training.compare import CompareResult
-from zoo.training.comparison import budget
+from zoo.training.comparison import budget, execution
 from zoo.training.comparison.runs import parse_grid, plan_runs
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
@@ -176,14 +175,14 @@ def test_a_comparison_is_resumed_and_finished_runs_are_kept(tmp_path, monkeypatc
         "--out",
         "o",
     ]
-    scored = compare_module.score_without_labels
+    scored = execution.score_without_labels
 
     def stopped(pipeline, cfg, *rest):
         if cfg["train"]["lr"] == 1e-4:
             raise Interrupted(tmp_path / "last.pth")
         return scored(pipeline, cfg, *rest)
 
-    monkeypatch.setattr(compare_module, "score_without_labels", stopped)
+    monkeypatch.setattr(execution, "score_without_labels", stopped)
     assert main(words) == 130
     first, second = (tmp_path / f"o/tiny_lr={lr}" for lr in ("0.001", "0.0001"))
     kept = [(first / "result.json").stat().st_mtime_ns, (second / "plan.json").stat().st_mtime_ns]
@@ -191,7 +190,7 @@ def test_a_comparison_is_resumed_and_finished_runs_are_kept(tmp_path, monkeypatc
     assert not (second / "result.json").exists()
     assert not (tmp_path / "o/compare.html").exists()
 
-    monkeypatch.setattr(compare_module, "score_without_labels", scored)
+    monkeypatch.setattr(execution, "score_without_labels", scored)
     assert main(words) == 0
     assert "\nlower is better: direct (% of image), " in capsys.readouterr().out
     assert kept == [

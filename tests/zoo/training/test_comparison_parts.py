@@ -229,7 +229,7 @@ def test_differences_are_paired_by_frame_and_seed(tmp_path):
 def test_equal_first_stages_are_trained_once_within_the_budget(tmp_path, monkeypatch):
     """The configs say 16 steps and then 8, and the budget has 12 steps of 0.1 seconds."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("zoo.training.compare.score_without_labels", lambda *_: [])
+    monkeypatch.setattr("zoo.training.comparison.execution.score_without_labels", lambda *_: [])
     monkeypatch.setattr(budget, "_measure_step_time", lambda cfg, _: 100 * cfg["train"]["lr"])
     write_config(tmp_path, text=CONFIG + 'train["lr"] = 1e-3\n')
     text = CONFIG.replace("iterations=16", 'init=dict(pipeline="tiny"), iterations=8')

@@ -13,7 +13,7 @@ from torch import nn
 from components.data.media.images import image_size
 from components.data.media.resize import source_window
 from components.data.store.reader import FrameStore
-from components.data.store.training_masks import UPRIGHT_ROTATION_DEG
+from components.data.store.view_direction import UPRIGHT_ROTATION_DEG
 from registry.data.loader import evenly_spaced
 from registry.errors import ConfigError, format_error
 from registry.io import checkpoint

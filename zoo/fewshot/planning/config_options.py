@@ -8,7 +8,7 @@ import numpy as np
 
 from components.data.formats.mirror_symmetry import infer_flip_pairs, infer_mirroring
 from components.data.store.reader import FrameStore
-from components.data.store.training_masks import UPRIGHT_ROTATION_DEG
+from components.data.store.view_direction import UPRIGHT_ROTATION_DEG
 from components.ops.stats.procrustes import align_all, mean_squared_distance, to_complex
 from registry.runtime.progress import write_line
 from registry.training.networks import SPLITS

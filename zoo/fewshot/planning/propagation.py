@@ -16,7 +16,8 @@ from torch.nn import functional as F
 from components.data.formats.labels import Labels
 from components.data.media.resize import fit_image
 from components.data.store.reader import FrameStore
-from components.data.store.training_masks import UPRIGHT_ROTATION_DEG, has_training_masks
+from components.data.store.training_masks import has_training_masks
+from components.data.store.view_direction import UPRIGHT_ROTATION_DEG
 from components.data.tracking.motion.crossings import pass_crossings
 from components.data.tracking.motion.keyframe_choice import MAX_KEYFRAME_STEP, select_around
 from components.data.tracking.motion.partner_limbs import find_twins
@@ -32,7 +33,7 @@ from components.data.tracking.motion.point_tracker import (
     mask_to_grid,
 )
 from components.ops.stats.calibration import TOLERANCE
-from components.ops.stats.patch_features import apply_readout, fit_readout
+from components.ops.stats.patch_readout import apply_readout, fit_readout
 from registry.contract import as_encoding, need
 from registry.errors import ConfigError
 from registry.findings import Finding

@@ -16,8 +16,8 @@ from components.data.media.recording import Recording
 from components.data.media.resize import Crop, fit_image, overlaps_image, source_window
 from components.data.media.video import VideoReader
 from components.data.sources.find_clips import name_frames
-from components.data.store.database import encode_subject
 from components.data.store.encode import encode_crop, iter_clip_images, round_box
+from components.data.store.subject_tables import encode_subject
 from registry.image_size import as_pair
 from registry.raw import RawClip
 from registry.runtime.device import use_device

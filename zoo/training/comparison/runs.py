@@ -1,7 +1,4 @@
-"""The runs of a comparison: each config with its settings, its switches and its seeds.
-
-The papers' central ablations, each as the one option that takes a part out of a config.
-"""
+"""The runs of a comparison: each config with its settings, its switches and its seeds."""
 
 import itertools
 import json
@@ -11,14 +8,14 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
-from registry.composition.misfit import get_node
 from registry.config.files import read_config
 from registry.config.loaded import ConfigRef, get_load_record, source_file
 from registry.config.loader import plain_options
 from registry.config.locations import config_name
-from registry.config.options import parse_options, split_at_commas
+from registry.config.option_values import split_at_commas
+from registry.config.options import parse_options
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError, did_you_mean, prefix_errors
@@ -26,73 +23,13 @@ from registry.limits import MAX_RUNS, refuse_above
 from registry.runtime.progress import write_status
 from registry.training.trial.dry_run import dry_run
 from registry.typecheck import to_plain
+from zoo.training.comparison.ablations import ABLATIONS, PARTS
 from zoo.training.comparison.shared_data import SharedData, share_a_metric
 
 STEPS_KEY = "train.iterations"
 SEED_KEY = "train.seed"
 # A comparison chooses these settings, unless the user has.
 SCHEDULE_KEYS = ("iterations", "log_every", "panels_every", "checkpoint_every", "evaluate_every")
-
-
-class Ablation(NamedTuple):
-    """A part that can be taken out.
-
-    Attributes:
-        part: its name in ``--ablate``.
-        needs: the dotted keys that a config must have, each with its type, or None for any.
-        key, value: the option that takes it out.
-    """
-
-    part: str
-    needs: Mapping[str, str | None]
-    key: str
-    value: Any
-
-    def suits(self, cfg: Mapping[str, Any]) -> bool:
-        """Return whether a resolved config has this part."""
-        for key, wanted in self.needs.items():
-            found = get_node(cfg, f"{key}.type")
-            if found is None or wanted not in (None, found):
-                return False
-        return self.value is None or get_node(cfg, self.key) != self.value
-
-
-SKELETON = {
-    "model": "pipelines/reconstruction",
-    "model.bottleneck": "bottlenecks/skeleton_regressor",
-}
-ABLATIONS = (
-    # Dundar, Shih et al., table 2
-    Ablation(
-        "background",
-        {"model": "pipelines/reconstruction", "model.compositor": None},
-        "model.compositor",
-        None,
-    ),
-    Ablation(
-        "mask",
-        {"model.compositor": "compositors/mask_blend"},
-        "model.compositor.type",
-        "compositors/add",
-    ),
-    Ablation(
-        "mask",
-        {"model": "pipelines/reconstruction", "model.compositor": "compositors/opacity"},
-        "model.compositor.masked",
-        False,
-    ),
-    # Jakab et al., table 4
-    Ablation("skeleton", SKELETON, "model.through_bottleneck", False),
-    Ablation(
-        "appearance",
-        {**SKELETON, "model.appearance_encoder": None},
-        "model.appearance_encoder",
-        None,
-    ),
-    # Lee et al., table 1
-    Ablation("flow", {"losses.flow": None}, "losses.flow", None),
-)
-PARTS = tuple(dict.fromkeys(ablation.part for ablation in ABLATIONS))
 
 
 @dataclass(frozen=True, slots=True)

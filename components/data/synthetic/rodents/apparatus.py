@@ -17,7 +17,8 @@ from components.data.synthetic.noise import (
     random_tint,
     smooth_noise,
 )
-from components.data.synthetic.rodents.body import Build, Coat
+from components.data.synthetic.rodents.body import Build
+from components.data.synthetic.rodents.coats import Coat
 from components.data.synthetic.rodents.drawing import Canvas, Sprite
 from registry.type_aliases import Array
 

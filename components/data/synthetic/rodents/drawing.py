@@ -8,7 +8,8 @@ import numpy as np
 
 from components.data.media.resize import overlap_slices
 from components.data.synthetic.noise import to_fixed_point
-from components.data.synthetic.rodents.body import FUR_ORIGIN, TAIL_SEGMENTS, TEXELS, Body, Coat
+from components.data.synthetic.rodents.body import TAIL_SEGMENTS, Body
+from components.data.synthetic.rodents.coats import FUR_ORIGIN, TEXELS, Coat
 from registry.type_aliases import Array
 
 SURFACE_SAMPLES = 44  # per body length; the surface is smooth, so it is interpolated between them

@@ -12,14 +12,8 @@ from components.data.synthetic.noise import Rng, log_uniform, random_direction, 
 from components.data.synthetic.rodents import apparatus as rig
 from components.data.synthetic.rodents.arenas import FLOORS, draw_arena, random_arena
 from components.data.synthetic.rodents.behaviour import simulate
-from components.data.synthetic.rodents.body import (
-    COATS,
-    Body,
-    Coat,
-    pose_body,
-    random_build,
-    random_coat,
-)
+from components.data.synthetic.rodents.body import Body, pose_body, random_build
+from components.data.synthetic.rodents.coats import COATS, Coat, random_coat
 from components.data.synthetic.rodents.drawing import (
     Canvas,
     Light,

@@ -14,7 +14,7 @@ from torch.nn import functional as F
 
 from components.data.tracking.motion.point_tracker import GRID_SIZE, Transition
 from components.ops.grid import plane
-from components.ops.stats.patch_features import unit_patches
+from components.ops.stats.patch_readout import unit_patches
 from registry.type_aliases import Array
 
 HALF_WIDTHS = (1.5, 2, 3, 4, 6, 8, 11)  # in cells; of the discs that are fitted into a mask

@@ -22,7 +22,7 @@ from components.data.tracking.motion.cuts import is_cut
 from components.data.tracking.motion.optical_flow import dis_flow
 from components.ops.grid import axis, plane
 from components.ops.stats.calibration import TOLERANCE, mass_around
-from components.ops.stats.patch_features import apply_readout, fit_readout
+from components.ops.stats.patch_readout import apply_readout, fit_readout
 from components.ops.warp import warp
 from registry.type_aliases import Array
 

@@ -9,14 +9,10 @@ import numpy as np
 from components.data.tracking.motion.background import median_image
 from components.data.tracking.motion.crop_notes import NOTHING_MOVES
 from components.data.tracking.motion.foreground import MIN_CONTRAST, color_difference, edge_strength
-from components.data.tracking.subjects.find import (
-    MOTION_FINDER,
-    announce_network,
-    finder_name,
-    select_tracks,
-)
+from components.data.tracking.subjects.find import MOTION_FINDER, finder_name, select_tracks
 from components.data.tracking.subjects.footage import Footage
 from components.data.tracking.subjects.keyframes import read_keyframes
+from components.data.tracking.subjects.network_use import announce_network
 from components.data.tracking.subjects.survey import NUM_CUE_FRAMES, NUM_FRAMES, Survey
 from registry.findings import Finding
 from registry.protocols import SubjectFinder

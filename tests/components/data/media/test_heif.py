@@ -3,8 +3,8 @@
 import numpy as np
 import pytest
 
+from components.data.media.displayed import read_displayed
 from components.data.media.images import read_image
-from components.data.media.transparency import read_displayed
 
 pillow_heif = pytest.importorskip("pillow_heif")
 

@@ -6,7 +6,7 @@ import cv2
 import numpy as np
 import pytest
 
-from components.data.store.training_masks import is_seen_from_above
+from components.data.store.view_direction import is_seen_from_above
 
 
 def make_store(angles, radii=(24, 10), camera_moves=False):

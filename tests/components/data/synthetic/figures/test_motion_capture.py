@@ -17,7 +17,7 @@ from components.data.synthetic.figures.skeleton import SHIPPED, read_skeleton
 from components.datasets.figures import COLOURS, SIDE, Figures
 from registry import load_config
 from registry.errors import ConfigError
-from registry.training.runner import prepare_training_data
+from registry.training.precompute import prepare_training_data
 from tests.support.cases import for_each
 from tests.support.motion_capture import CONVENTIONS, Z_UP, make_motion, write_bvh
 
