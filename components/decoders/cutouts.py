@@ -59,7 +59,8 @@ class Cutouts(WarpingDecoder):
     Shapes:
         source (B or 1, 3, H, W) of any size, Motion of ``motions/body_parts`` -> (B, 4, H, W), the
         colours and their opacity. ``encode`` also takes the `Parts`; without these, the whole
-        source is the first part. With them, a fourth channel of the source is its opacity.
+        source is the first part. With them, a fourth channel is the opacity of a source that
+        has been put on white.
     Range:
         [0, 1]
     Source: none. Related: Balakrishnan et al., Synthesizing Images of Humans in Unseen Poses (2018)
@@ -188,6 +189,8 @@ def _cut_part(picture: Tensor, maps: Tensor, window: Tensor) -> Cutout | None:
     alpha = sharpen(alpha)
     if opacity.numel():  # the masks are coarse, and their rim must not hide what lies behind it
         alpha, known = alpha * opacity, known * opacity.clamp_min(MIN_ALPHA)
+        colours = ((colours - 1 + opacity) / opacity.clamp_min(MIN_ALPHA)).clamp(0, 1)  # off white
+        is_own = is_own * (opacity > MIN_OPACITY)
     colours = torch.lerp(push_pull(colours, known), colours, sharpen(is_own))
     return Cutout(torch.cat((alpha * colours, alpha, sharpen(is_behind)), dim=1), own_window)
 

@@ -233,8 +233,8 @@ class Articulated(RenderingPipeline):
         """Return a function that draws whole pictures in poses, and warns once of each limit.
 
         ``source_pose`` is what `find_subject` has found in these pictures, at any size. A fourth
-        channel is the pictures' opacity, and gives the outputs' ``extra`` a ``render_opacity``
-        and a ``background_opacity``.
+        channel is the opacity of pictures on white, and gives the outputs' ``extra`` a
+        ``render_opacity`` and a ``background_opacity``.
 
         Shapes:
             (B, 3 or 4, H, W) -> function from Landmarks of B poses, or any number if B = 1, to

@@ -15,8 +15,8 @@ from registry.config.sections import parse_section
 from registry.contract import Batch, Outputs, need
 from registry.data.loader import LazyDatasets, evenly_spaced, iter_batches
 from registry.errors import ConfigError
-from registry.evaluation.batch_loop import CopyLast
 from registry.evaluation.evaluator import evaluate
+from registry.evaluation.last_frame import CopyLast
 from zoo.package.writer import staging_folder
 
 MAX_INPUT_CHANGE = 1.0  # in mean grey levels; another decoder differs by less

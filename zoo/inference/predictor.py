@@ -1,5 +1,6 @@
 """Set up the chain for a model and a recording, and run it from the frames to ``Tracks``."""
 
+import hashlib
 import math
 import os
 import warnings
@@ -15,7 +16,6 @@ from torch import Tensor
 
 from components.data.formats.labels import Labels
 from components.data.formats.regions import Regions, read_regions
-from components.data.landmark_cache import fingerprint
 from components.data.media.frame import Frame
 from components.data.media.grayscale import expand_gray
 from components.data.media.part import to_part
@@ -461,7 +461,10 @@ class Predictor:
 
     @cached_property
     def _weights_digest(self) -> str:
-        return fingerprint(self.model.state_dict(), "")
+        digest = hashlib.sha256()  # the files of interrupted predictions hold it
+        for name, value in sorted(self.model.state_dict().items()):
+            digest.update(name.encode() + value.detach().cpu().contiguous().numpy().tobytes())
+        return digest.hexdigest()
 
     def _track(
         self,

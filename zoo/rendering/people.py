@@ -217,7 +217,7 @@ def retarget_dance(
     camera, is_own_scene = None, False
     if dance.clip is not None:
         camera, is_own_scene, xy = survey_scene(
-            dance.iter_frames(), xy, canvas.region, own_xy, dance.is_given
+            dance.iter_frames(), xy, canvas.region, own_xy, dance.is_given, dance.fps
         )
     sizes = dance.tracks.sizes
     if absolute and sizes is None:

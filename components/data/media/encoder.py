@@ -22,7 +22,8 @@ _SAMPLE_RATE = 48_000  # in Hz; AAC allows only some
 _CLOCK_RATE = 90_000  # in Hz, for frames at uneven times; MPEG's usual one
 _MAX_OVERLAP_S = 0.1  # of two frames of sound, whose times are rounded or jitter
 
-MAX_THREADED_PIXELS = 2**22  # of a frame that gets its own thread, since each holds several copies
+# Larger frames are threaded by slices, since the thread of a frame holds several copies of it.
+MAX_THREADED_PIXELS = 2**22
 Codec = tuple[str, str, dict[str, str]]  # its name, its pixel format and its options
 
 _RGBA_CODECS: dict[str, Codec] = {

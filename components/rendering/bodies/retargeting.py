@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 import numpy as np
-from scipy.ndimage import gaussian_filter1d
+from scipy.ndimage import binary_opening, gaussian_filter1d
 
 from components.ops.stats.viterbi import viterbi
 from components.rendering.bodies.anatomy import (
@@ -47,6 +47,7 @@ TURN_SECONDS = 0.15  # for which a person must show their other side, so that it
 TURN_BLEND_SECONDS = 0.05
 MIN_KNEE_BEND = 0.1  # the mean sine of the knees' angle that tells which way a person faces
 MIN_SIDE_FACING = 0.6
+EDGE_REACH, LOST_SECONDS = 0.2, 0.3  # metres above the bottom; how long a blur may hide a hand
 OTHER_SIDE = [index ^ 1 for index in range(len(LIMB_PARTS))]
 UP = np.array([0.0, -1.0])
 
@@ -147,7 +148,11 @@ def lower_lost_arms(xy: Array, height: float, fps: float) -> Array:
     for length, part in zip(lengths, LIMB_PARTS[ARM_BONES]):
         hanging = joints[:, part.start] - np.outer(length * sizes, UP)
         is_lost = np.isnan(xy[:, part.end, 0])
-        has_left = is_lost & (hanging[:, 1] > height) & ~is_lost.all()
+        # A hand that is blurred for a moment is not near the bottom before and after that.
+        between = fill_gaps(xy[:, part.end])[:, 1]
+        was_low = between > np.minimum(joints[:, part.start, 1], height - EDGE_REACH * sizes)
+        is_long = binary_opening(is_lost, np.ones(max(round(LOST_SECONDS * fps), 1)))
+        has_left = is_lost & (hanging[:, 1] > height) & (was_low | is_long) & ~is_lost.all()
         joints[has_left, part.end] = hanging[has_left]
     return joints
 

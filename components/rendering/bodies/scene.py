@@ -41,7 +41,12 @@ class Survey(NamedTuple):
 
 
 def survey_scene(
-    frames: Iterable[Array], xy: Array, picture: Array, own_xy: Array, is_given: bool = False
+    frames: Iterable[Array],
+    xy: Array,
+    picture: Array,
+    own_xy: Array,
+    is_given: bool = False,
+    fps: float = 25.0,
 ) -> Survey:
     """Return the camera's motion, and whether a picture shows the clip's own place and person.
 
@@ -50,6 +55,7 @@ def survey_scene(
         xy: (T, 15, 2), the person's joints in their pixels; NaN where they are unknown.
         picture, own_xy: the picture, and the joints (15, 2) in its pixels.
         is_given: a user may have placed the clip's joints, so they are returned as they are.
+        fps: the clip's frames per second.
     """
     own, own_factor = _shrink(picture)
     own_box, own_look = _draw_box(own, own_xy * own_factor), _describe(own, own_xy * own_factor)
@@ -92,7 +98,7 @@ def survey_scene(
         xy[:, np.isnan(own_xy[:, 0]) & is_still.all(axis=0)] = np.nan
         xy = np.where(np.isnan(xy) & is_still[..., None], own_xy * own_factor / factor, xy)
     elif not is_given:
-        xy = legs.hold(xy)
+        xy = legs.hold(xy, fps)
     return Survey(np.reshape(steps, (-1, 2, 3)), is_own_scene, xy)
 
 

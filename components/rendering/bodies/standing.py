@@ -17,7 +17,8 @@ MIN_CHANGE = 30  # grey levels of a pixel that has changed
 MAX_CHANGED_SHARE = 0.03
 SHAKE = np.ones((3, 3), np.uint8)  # a camera in the hand moves the legs by a pixel
 MIN_GAP = 0.07  # metres between two joints that are not on one leg
-MIN_FRAMES = 3
+MIN_FRAMES, MIN_SECONDS = 3, 0.25  # a small walker's pixels stay as they are for less long
+MAX_SWAY = 0.2  # metres
 
 
 class StillLegs:
@@ -49,15 +50,26 @@ class StillLegs:
         )
         return bool((changes > MIN_CHANGE).mean() < MAX_CHANGED_SHARE)
 
-    def hold(self, xy: Array) -> Array:
+    def hold(self, xy: Array, fps: float) -> Array:
         """Return the joints (T, 15, 2) of those frames, with one pose of the legs per stretch."""
         held = xy.copy()
         for start, stop in pairwise([*self._starts, len(xy)]):
-            if stop - start >= MIN_FRAMES:
-                stretch = xy[start:stop]
+            if stop - start >= max(MIN_SECONDS * fps, MIN_FRAMES) and _stays(
+                stretch := xy[start:stop]
+            ):
                 for pair in (KNEES, ANKLES):
                     held[start:stop, pair] = _find_usual_pair(stretch, pair)
         return held
+
+
+def _stays(xy: Array) -> bool:
+    """Return whether the trunk keeps its place; dark legs before a dark wall change no pixel."""
+    trunks = xy[:, [*SHOULDERS, *HIPS]].mean(axis=1)
+    if not (is_seen := np.isfinite(trunks[:, 0])).any():
+        return False
+    return bool(
+        np.ptp(trunks[is_seen], axis=0).max() < MAX_SWAY * np.median(measure_sizes(xy[is_seen]))
+    )
 
 
 def _measure_novelty(image: Array, other: Array) -> Array:

@@ -134,10 +134,12 @@ def test_in_the_own_scene_a_limb_that_the_clip_never_shows_stays_as_it_is():
     np.testing.assert_allclose(drive(clip, is_own_scene=True), [stand()] * 3, atol=0.01)
 
 
-@pytest.mark.parametrize(("below_elbows", "hangs"), [(10, True), (200, False)])
-def test_a_lost_hand_hangs_down_only_if_it_can_have_left_the_frame(below_elbows, hangs):
-    clip = np.array([stand(arms=1.0)] * 5)
-    clip[2, WRISTS] = np.nan
+@pytest.mark.parametrize(
+    ("below_elbows", "count", "hangs"), [(10, 10, True), (200, 10, False), (10, 1, False)]
+)
+def test_a_lost_hand_hangs_down_only_if_it_can_have_left_the_frame(below_elbows, count, hangs):
+    clip = np.array([stand(arms=2.6)] * 14)
+    clip[2 : 2 + count, WRISTS] = np.nan
     size = SIDE, clip[0, ELBOWS, 1].max() + below_elbows
     xy = to_pixels(retarget_clip(make_pose(OWN), ClipJoints(clip, size)))
     sideways = np.abs(xy[:, WRISTS, 0] - xy[:, ELBOWS, 0])

@@ -5,8 +5,10 @@ import numpy as np
 import pytest
 import torch
 
+from components.decoders.cutouts import Cutouts
 from components.rendering.bodies.anatomy import HANDS, KNEES, PARTS, SHINS, THIGHS, WRISTS
 from components.rendering.bodies.belongings import find_belongings, find_skirt
+from components.rendering.bodies.part_maps import Parts
 from components.rendering.bodies.scene import survey_scene
 from components.rendering.patterns import continue_pattern
 from components.rendering.repeated_frames import skip_repeats
@@ -62,6 +64,21 @@ def test_legs_whose_pixels_stay_do_not_cross_unless_the_user_says_so(is_given):
     found[[0, 2, 3, 6], KNEES[0]] = true[0, KNEES[1]]
     xy = survey_scene(frames, found, draw(stand(), make_wall(0)), stand(), is_given).xy
     np.testing.assert_allclose(xy, found if is_given else true)
+
+
+def test_dark_legs_before_a_dark_wall_walk_on():
+    frames = [draw(xy, np.full((SIDE, SIDE, 3), 45, np.uint8), (20,) * 3) for xy in walk()]
+    xy = survey_scene(frames, walk(), draw(stand(), make_wall(0)), stand()).xy
+    np.testing.assert_allclose(xy, walk())
+
+
+def test_a_half_transparent_part_keeps_its_colour():
+    black_on_white = torch.full((1, 4, 16, 16), 0.5)
+    masks = torch.zeros(1, len(PARTS), 16, 16)
+    masks[:, 0] = 1
+    parts = Parts(masks, masks, torch.eye(2, 3)[None])
+    trunk = Cutouts().encode(black_on_white, parts)[1][0][0].pixels[0]
+    np.testing.assert_allclose(trunk[:4, 8, 8], (0, 0, 0, 0.5), atol=1e-3)
 
 
 def test_the_camera_is_followed_by_the_background():
