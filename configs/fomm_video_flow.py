@@ -39,6 +39,21 @@ data = dict(
         pair="same",
     ),
     optional=("fit", "test"),
-    transforms=[dict(type="transforms/flip_pair", time=False), *_base_.data.transforms[1:]],
+    transforms=[
+        dict(type="transforms/flip_pair", time=False),
+        dict(
+            type="transforms/color_jitter",
+            brightness=0.1,
+            contrast=0.1,
+            saturation=0.1,
+            hue=0.1,
+            pair=True,
+        ),
+        dict(
+            type="transforms/second_view",
+            padding="reflection",
+            driving_warp=dict(type="warps/tps_l1"),
+        ),
+    ],
 )
 evaluate = dict(_delete_=True, metrics=dict(regression=dict(type="metrics/regression")))

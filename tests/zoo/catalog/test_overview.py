@@ -87,8 +87,9 @@ def test_list_and_the_configs_page_have_the_configs_that_the_guides_name(capsys)
     page = (ROOT / "configs/README.md").read_text("utf-8")
     assert configs_in(page.partition("\n## ")[0]) == listed
     # The page on troubles names what to fall back on, and not what to start with.
+    for_special_cases = {"factorized_video_warp"}  # an animal that is seen from above
     for guide in {*(ROOT / "docs/guides").glob("*.md")} - {ROOT / "docs/guides/troubleshooting.md"}:
-        assert configs_in(guide.read_text("utf-8")) <= listed, guide.name
+        assert configs_in(guide.read_text("utf-8")) <= listed | for_special_cases, guide.name
 
 
 def test_a_method_names_its_papers_config_and_its_start(capsys):

@@ -88,6 +88,7 @@ def test_a_program_that_has_imported_torch_keeps_its_environment(monkeypatch):
         assert os.environ == {}
 
 
+@pytest.mark.promise("Threads")
 def test_a_resumed_run_keeps_its_threads_unless_the_user_gives_others(
     configure, tiny_run, monkeypatch
 ):
