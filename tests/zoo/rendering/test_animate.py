@@ -369,7 +369,10 @@ def test_the_sound_is_taken_over(folder, command):
         (("run", "face.png", "talk.mp4", "--out", "talk.mp4"), "'talk.mp4' is an input. Give"),
         (("run", "face.png", "talk.mp4", "--out", "link.mp4"), "'link.mp4' is an input. Give"),
         (("run", "no.png", "talk.mp4", "--out", "x.mp4"), "no input 'no.png'. Give an image"),
-        (("run", "talk.mp4", "talk.mp4", "--out", "x.mp4"), "'talk.mp4' cannot be decoded as an"),
+        (
+            ("run", "talk.mp4", "talk.mp4", "--out", "x.mp4"),
+            "'talk.mp4' is a video. Name the image",
+        ),
         (
             ("tiny.py", "face.png", "talk.mp4", "--out", "x.mp4"),
             "'tiny.py' is a config and has no weights.",
