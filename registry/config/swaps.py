@@ -42,11 +42,7 @@ def work_out_sizes(cfg: dict[str, Any], edits: Sequence[Edit]) -> None:
     Args:
         cfg: with all edits applied.
         edits: those of the user's files and of the options, the earliest first.
-
-    Raises:
-        MisfitError: a new part would run with its neighbours, but learn wrongly.
     """
-    misfit = None
     edits = [edit for edit in edits if edit.writes("model")]
     changes = [edit for edit in edits if "model" in edit.before]
     first_swap = next((i for i, edit in enumerate(changes) if find_swaps(edit)), 0)
@@ -68,12 +64,12 @@ def work_out_sizes(cfg: dict[str, Any], edits: Sequence[Edit]) -> None:
             if row["code"] == "readout":  # the former bottleneck is back, with all its arguments
                 remove_inferences(cfg, "dropped", row["key"])
         add_inferences(cfg, done.inferences)
-        if done.failure:  # kept for the error that training will give
-            add_inferences(cfg, [inference("failure", "model", error=done.failure)])
-        if new:
+        failure = done.failure
+        if new and not failure:
             misfit = alternatives.find_misfit(cfg, size, built=draft.built)
-    if misfit and misfit.is_silent:  # nothing else would stop it
-        raise misfit
+            failure = str(misfit) if misfit and misfit.is_silent else ""
+        if failure:  # kept for the error that training will give; a program may still mend it
+            add_inferences(cfg, [inference("failure", "model", error=failure)])
 
 
 def complete_omitted_sizes(cfg: dict[str, Any]) -> None:

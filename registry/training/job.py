@@ -40,7 +40,7 @@ from registry.training.optim.optimizer import lr_factor
 from registry.training.resume_checks import check_resumable
 from registry.training.resume_settings import describe_changes
 from registry.training.step import TrainModule
-from registry.training.trial.dry_run_errors import explain_misfits
+from registry.training.trial.dry_run_errors import check_silent_misfits, explain_misfits
 
 
 class Job:
@@ -139,6 +139,8 @@ class Job:
         self.datasets("val")
         show_status("building the model ...")
         torch.manual_seed(self.settings.seed)
+        if get_inferences(cfg, "failure"):
+            check_silent_misfits(cfg)
         with explain_misfits(cfg), LoadedTensors() as loaded:
             pipeline = build_model(cfg, to_fill=resume is not None)
         build_losses = build_initialized if resume is None else build  # a checkpoint has theirs

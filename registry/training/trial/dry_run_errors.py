@@ -49,8 +49,11 @@ def _with_advice(misfit: ConfigError) -> ConfigError:
     return ConfigError(f"{misfit} `keypoint-zoo components --config CONFIG` lists parts that fit.")
 
 
-def check_silent_misfits(cfg: Mapping[str, Any], pipeline: Any) -> None:
-    """Raise ConfigError if parts run together, although one misreads what the other gives."""
+def check_silent_misfits(cfg: Mapping[str, Any], pipeline: Any = None) -> None:
+    """Raise ConfigError if parts run together, although one misreads what the other gives.
+
+    Without a ``pipeline``, the parts are built anew.
+    """
     if size := get_probe_size(cfg):
         misfit = find_misfit(cfg, size, model=pipeline)
         if misfit is not None and misfit.is_silent:

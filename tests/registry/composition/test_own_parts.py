@@ -13,6 +13,7 @@ from registry.contract import Encoding, Landmarks, Layers, need
 from registry.errors import ConfigError
 from registry.ports import Port
 from registry.testing.fitting import ALL, FACTORIZED, FLOW, KEYPOINTGAN, STAND_INS
+from registry.training.job import Job
 
 
 class Halved(nn.Module):
@@ -124,8 +125,8 @@ def test_a_bottleneck_that_suffices_stands_alone():
     assert found == {"type": "bottlenecks/acme/halved"}
 
 
-def test_a_part_that_would_learn_wrongly_is_refused_at_once():
+def test_a_part_that_would_learn_wrongly_is_refused_before_the_run_begins(tmp_path):
+    options = {"model.rasterizer.type": "rasterizers/edge_graph", "train.init": {}}
+    config = registry.load_config("keypointgan_puppets", options)
     with pytest.raises(ConfigError, match="empty pixels of a pose image are -1"):
-        registry.load_config(
-            "keypointgan_puppets", {"model.rasterizer.type": "rasterizers/edge_graph"}
-        )
+        Job(config, tmp_path / "run")

@@ -196,8 +196,9 @@ def test_initial_weights_follow_a_swap(tmp_path):
     ],
 )  # fmt: skip
 def test_a_misfit_names_both_parts_and_the_reason(method, slot, node, message):
-    with pytest.raises(ConfigError, match=message):  # some are found while the config is read
-        dry_run(swapped(method, slot, **node))
+    cfg = swapped(method, slot, **node)
+    with pytest.raises(ConfigError, match=message):
+        dry_run(cfg)
 
 
 class Reader:
