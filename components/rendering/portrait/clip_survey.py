@@ -47,6 +47,7 @@ MAX_EYE_DEFICIT = 0.03  # of their likeness, against the best frame; closed eyes
 EYE_SHARE = 0.2  # of the likeness; the rest is the mouth's
 # Lips that are closed in the picture cannot close further, so in doubt a closed mouth is better.
 OPENING_COST = 0.1  # in likeness, for each unit of the face window
+MAX_CLOSING = 0.1  # that counts; the flow loses the lips of a wide open mouth that closes further
 SYMMETRY_WEIGHT = 0.2  # a lopsided mouth would skew all other frames the other way
 # The result then begins as the picture. That counts for more if the clip does not begin in speech.
 FIRST_FRAME_BONUS = 0.007
@@ -184,7 +185,7 @@ def choose_reference(
         mouth = likeness(face, reference.face, mouth_weights)
         rating = (1 - EYE_SHARE) * mouth + EYE_SHARE * eyes[reference.number]
         rating += SYMMETRY_WEIGHT * reference.face.symmetry(mouth_weights)
-        rating -= OPENING_COST * openings[reference.number]
+        rating -= OPENING_COST * max(openings[reference.number], -MAX_CLOSING)
         is_blink = eyes[reference.number] < max(eyes.values()) - MAX_EYE_DEFICIT
         if prefer_first and reference.number == 0 and not is_blink:
             rating += RESTING_FIRST_FRAME_BONUS if track.begins_at_rest() else FIRST_FRAME_BONUS
