@@ -241,7 +241,7 @@ def iter_drawn(
     batch_size: int,
 ) -> Iterator[Image]:
     """Yield a layer of the canvas in each pose; ``pose`` is that of its person."""
-    if canvas.region[..., 0].size > MAX_WHOLE_PIXELS:
+    if is_large := canvas.region[..., 0].size > MAX_WHOLE_PIXELS:
         box = find_stage(pose, poses)
         canvas, pose, poses = canvas.narrowed(box), crop_poses(pose, box), crop_poses(poses, box)
     release_freed_memory()  # of the networks, before a large picture needs it
@@ -251,6 +251,8 @@ def iter_drawn(
         images = [canvas.compose(outputs, row, layer) for row in range(len(batch.xy))]
         del outputs  # a large picture's must be gone before the next are drawn
         yield from images
+        if is_large:
+            release_freed_memory()
 
 
 def _warn_of_gaps(xy: Array, own_xy: Array) -> None:
