@@ -36,9 +36,8 @@ MAX_BUILD_RATIO = 1.25  # between two measures of one person's legs, relative to
 SIZE_TOLERANCE = 0.08  # a smaller change of size is an error of measurement
 MIN_FRONTAL_FACING = 0.3
 MAX_REMEMBERED_FRAMES = 250
-STAGE_MARGIN = (
-    0.85  # metres around the joints, for what the hands hold and the background's pattern
-)
+# Metres around the joints, for what the hands hold and for the background's pattern.
+STAGE_MARGIN = 0.85
 LOST = Finding(
     "lost_person",
     "no person is found in some frames of the clip. Their poses follow from the frames around.",
