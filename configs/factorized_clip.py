@@ -1,4 +1,4 @@
-"""The subject of any prepared clip: its landmarks, its mask, and its body in any pose; CPU.
+"""The subject of any prepared clip: its landmarks, its mask, and its body in other poses; CPU.
 
 Paper: Dundar, Shih et al., Unsupervised Disentanglement of Pose, Appearance and Background from
 Images and Videos, ECCV 2020, which needs a static camera. This is factorized_subject.py, which says

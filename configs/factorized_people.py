@@ -1,4 +1,4 @@
-"""Finds a person's joints, mask and background, and draws that person in any pose.
+"""Finds a person's joints, mask and background, and draws that person in other poses.
 
 No paper has this design. It separates what Dundar, Shih et al. (ECCV 2020) do, but it moves the
 picture's own pixels, and it is supervised: generated figures teach it the joints and the body

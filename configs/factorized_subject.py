@@ -1,4 +1,4 @@
-"""One subject before a still camera: its mask, its background, and its body in any pose; CPU.
+"""One subject before a still camera: its mask, its background, and its body in other poses; CPU.
 
 Paper: Dundar, Shih et al., Unsupervised Disentanglement of Pose, Appearance and Background from
 Images and Videos, ECCV 2020; factorized_kth.py has its own networks. This is the image model of

@@ -1,4 +1,4 @@
-"""A person as joints, cut-out body parts and a background, which can be drawn in any pose."""
+"""A person as joints, cut-out body parts and a background, which can be drawn in other poses."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace

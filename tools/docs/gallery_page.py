@@ -88,10 +88,11 @@ def _model_section(entry: zoo.Entry, config: dict[str, Any]) -> Iterator[str]:
     inputs = f"{size} x {size} pixels" if size else ""
     if overview.get_crop_scale(config):
         inputs += ", cropped around the subject, which `predict` does by itself"
+    backbones = dict.fromkeys(f"`{row['repo_id']}`" for row in config.get("backbones", ()))
     facts = {
         "Finds": finds,
         "Input": inputs,
-        "Downloads once": ", ".join(f"`{row['repo_id']}`" for row in config.get("backbones", ())),
+        "Downloads once": ", ".join(backbones),
         "Training data": entry.dataset,
         "Its source and licence": entry.data_licence,
         "Licence of the weights": entry.license,

@@ -88,6 +88,13 @@ SHARED_ARGUMENTS: dict[str, dict[str, Any]] = {
         "KEYPOINT_ZOO_NAMESPACE",
     },
     "--install": {"metavar": "NAME", "help": "install it as the weights of this entry"},
+    "--public": {
+        "action": "store_false",
+        "dest": "private",
+        "default": None,
+        "help": "create a public repository, or publish in one that exists",
+    },
+    "--tag": {"metavar": "TAG", "help": "tag the commit"},
 }
 
 

@@ -39,14 +39,7 @@ def arguments(parser: Parser) -> None:
     )
     parser.add("--image FILE", "an image for the model card; it is downscaled")
     parser.add("--hardware HARDWARE", "hardware it was trained on; default: from its log")
-    parser.add(
-        "--public",
-        "create a public repository, or publish in one that exists",
-        action="store_false",
-        dest="private",
-        default=None,
-    )
-    parser.add("--tag TAG", "tag the commit")
+    add_shared(parser, "--public", "--tag")
     parser.add("--dry-run", "write the package, but send nothing")
     add_shared(parser, "--device")
 

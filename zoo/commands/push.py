@@ -10,7 +10,7 @@ With KEYPOINT_ZOO_NAMESPACE=OWNER, a name without weights then loads from there.
 from collections import Counter
 from typing import Any
 
-from zoo.cli.output import CommandResult, UsageError, format_size, format_table, notice
+from zoo.cli.output import CommandResult, UsageError, add_shared, format_size, format_table, notice
 from zoo.cli.parser import Parser
 from zoo.errors import FAILED, OK
 from zoo.models.installed import hub_namespace
@@ -26,22 +26,7 @@ def arguments(parser: Parser) -> None:
         "instead, publish every entry with weights to this Hub user or organisation",
         dest="owner",
     )
-    visibility = parser.add_mutually_exclusive_group()
-    parser.add(
-        "--private",
-        "create a private repository, and refuse a public one; this is the default",
-        default=None,
-        group=visibility,
-    )
-    parser.add(
-        "--public",
-        "create a public repository, or publish in one that exists",
-        action="store_false",
-        dest="private",
-        default=None,
-        group=visibility,
-    )
-    parser.add("--tag TAG", "tag the commit")
+    add_shared(parser, "--public", "--tag")
     parser.add("--branch BRANCH", "commit to this branch instead of main")
     parser.add("--pr", "open a pull request instead", dest="create_pr")
     parser.add("--message MESSAGE", "summary line of the commit")
