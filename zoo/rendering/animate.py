@@ -35,7 +35,7 @@ from zoo.inference.inputs import Source
 from zoo.models.model import Model
 from zoo.models.suitability import warn_if_unusual
 from zoo.rendering.animation_frames import AnimationResult, compose_frames, deliver, put_beside
-from zoo.rendering.canvas import CUTOUT, Canvas, Drawing, check_layer, load_for_drawing, to_crop
+from zoo.rendering.canvas import CUTOUT, Canvas, check_layer
 from zoo.rendering.clip_files import (
     ANIMATION,
     check_paths,
@@ -45,6 +45,7 @@ from zoo.rendering.clip_files import (
     open_clip,
 )
 from zoo.rendering.display_aspect import Image
+from zoo.rendering.drawing import Drawing, load_for_drawing, to_crop
 from zoo.rendering.faces import DEFAULT_FACE_MODEL, FacePair, expects_face_crops
 from zoo.rendering.people import Dance, is_stored, iter_drawn, retarget_dance
 from zoo.rendering.reference_frames import check_length, find_reference_head, nearest_frame

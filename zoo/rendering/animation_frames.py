@@ -12,9 +12,10 @@ from components.data.media.transparency import put_on_white
 from registry.contract import Outputs
 from registry.runtime.precision import EXACT
 from registry.type_aliases import PathLike
-from zoo.rendering.canvas import Canvas, Drawing
+from zoo.rendering.canvas import Canvas
 from zoo.rendering.clip_files import find_sound, find_uneven_times, write_clip
 from zoo.rendering.display_aspect import Image, resize, scale_to_height
+from zoo.rendering.drawing import Drawing
 from zoo.rendering.render import Render
 from zoo.rendering.subject_windows import SubjectWindows
 

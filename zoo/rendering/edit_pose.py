@@ -23,9 +23,10 @@ from zoo.catalog.abilities import advise_models
 from zoo.inference.crops.cropping import Cropping
 from zoo.inference.inputs import Source
 from zoo.models.model import Model
-from zoo.rendering.canvas import LAYERS, Canvas, Drawing, check_layer, load_for_drawing
+from zoo.rendering.canvas import LAYERS, Canvas, check_layer
 from zoo.rendering.clip_files import open_clip
 from zoo.rendering.display_aspect import Image, resize
+from zoo.rendering.drawing import Drawing, load_for_drawing
 from zoo.rendering.factorization import ALL_LAYERS, draw_panels, draw_row
 from zoo.rendering.subject_windows import SubjectWindows
 

@@ -17,9 +17,10 @@ from components.rendering.portrait.face_finding import NO_FACE, Box
 from registry.errors import ConfigError
 from registry.findings import Finding, warn
 from registry.runtime.progress import write_line, write_status
-from zoo.rendering.canvas import Canvas, Drawing, to_crop
+from zoo.rendering.canvas import Canvas
 from zoo.rendering.clip_files import iter_same_size
 from zoo.rendering.display_aspect import Image
+from zoo.rendering.drawing import Drawing, to_crop
 
 DEFAULT_FACE_MODEL = "flow-portraits"
 # The side of a crop of VoxCeleb, in sides of the head window. FOMM's authors add a tenth on each

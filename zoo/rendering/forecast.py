@@ -27,7 +27,7 @@ from registry.wording import format_count
 from zoo.catalog.abilities import advise_models
 from zoo.inference.inputs import Source
 from zoo.models.model import Model
-from zoo.rendering.canvas import Canvas, Drawing, draws_own_predictions, load_for_drawing
+from zoo.rendering.canvas import Canvas
 from zoo.rendering.clip_files import (
     check_paths,
     find_uneven_times,
@@ -36,6 +36,7 @@ from zoo.rendering.clip_files import (
     write_clip,
 )
 from zoo.rendering.display_aspect import Image, resize, scale_to_height, shrink_to
+from zoo.rendering.drawing import Drawing, draws_own_predictions, load_for_drawing
 from zoo.rendering.factorization import ALL_LAYERS, draw_panels, draw_rows
 from zoo.rendering.render import Render
 

@@ -31,9 +31,10 @@ from registry.runtime.progress import write_line
 from registry.type_aliases import Array
 from zoo.inference.inputs import open_input
 from zoo.inference.predict import find_tracks, make_predictor
-from zoo.rendering.canvas import Canvas, Drawing
+from zoo.rendering.canvas import Canvas
 from zoo.rendering.clip_files import iter_same_size, open_clip
 from zoo.rendering.display_aspect import Image
+from zoo.rendering.drawing import Drawing
 from zoo.results.fingerprint import take_fingerprint
 from zoo.results.result_record import EarlierResult
 from zoo.results.tracks import Tracks

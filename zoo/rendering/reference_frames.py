@@ -17,8 +17,8 @@ from registry.contract import Landmarks
 from registry.findings import Finding
 from registry.runtime.progress import write_line
 from registry.wording import format_count
-from zoo.rendering.canvas import Drawing
 from zoo.rendering.display_aspect import Image
+from zoo.rendering.drawing import Drawing
 
 
 def check_length(video: Recording, reference_frame: int, is_portrait: bool) -> None:

@@ -27,7 +27,8 @@ from tests.support.tiny.motion_transfer import CONFIG, checkpoint_of, tiny
 from zoo.cli import app as app_module
 from zoo.models.publishing import save as save_module
 from zoo.rendering.animate import iter_outputs
-from zoo.rendering.canvas import Canvas, Drawing
+from zoo.rendering.canvas import Canvas
+from zoo.rendering.drawing import Drawing
 from zoo.rendering.reference_frames import nearest_frame
 
 SIDE = 32
