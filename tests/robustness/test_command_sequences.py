@@ -31,7 +31,7 @@ OK, REFUSED, KILLED = 0, 2, -9
 # Every file is written under another name and then renamed, so these are the moments that matter.
 KILL_AT_A_RENAME = """
 import os, sys
-import zoo.inference.predict
+import zoo.models.load
 from tests.support.tiny.colour_animals import make_model
 from zoo.cli import main
 
@@ -44,7 +44,7 @@ def counted(*arguments, **options):
     replace(*arguments, **options)
 
 os.replace = counted
-zoo.inference.predict.load = lambda *_, **__: make_model()
+zoo.models.load.load = lambda *_, **__: make_model()
 sys.exit(main(sys.argv[2:]))
 """
 TINY = ["image_size=32", "width=4", "model.encoder.levels=2", "train.iterations=2"]
