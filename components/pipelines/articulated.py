@@ -16,7 +16,7 @@ from components.rendering.bodies.completion import complete_pose
 from components.rendering.bodies.driving import ClipDriver, ClipJoints, join_poses, retarget_clip
 from components.rendering.bodies.finding import PersonFinder
 from components.rendering.bodies.geometry import trust_moved
-from components.rendering.bodies.limits import find_limits
+from components.rendering.bodies.limits import find_covered_arms, find_limits
 from components.rendering.bodies.painting import Painter
 from components.rendering.bodies.part_maps import find_parts
 from components.rendering.bodies.untangling import raise_head, separate_pairs
@@ -245,11 +245,16 @@ class Articulated(RenderingPipeline):
 
         @torch.no_grad()
         def draw(pose: Landmarks) -> Outputs:
-            for finding in find_limits(source_pose, pose):
+            is_edit = "scale" not in pose.extra  # the arms of a clip may well pass behind the body
+            outputs = render(trust_moved(pose, source_pose) if is_edit else pose)
+            findings = [*find_limits(source_pose, pose)]
+            if is_edit:
+                findings += find_covered_arms(source_pose, need(outputs, "motion.extra.joints"))
+            for finding in findings:
                 if finding.code not in told:
                     told.add(finding.code)
                     warn(finding, stacklevel=2)
-            return render(pose if "scale" in pose.extra else trust_moved(pose, source_pose))
+            return outputs
 
         return draw
 

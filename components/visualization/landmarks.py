@@ -115,10 +115,13 @@ def _to_fixed_point(pixels: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
 def write_names(image: np.ndarray, names: Sequence[tuple[str, list[int]]]) -> None:
     """Write each name at its position (x, y), or up to two lines lower to avoid another one.
 
-    A name that does not fit is omitted, since overlapping names cannot be read.
+    A name that does not fit is omitted, since overlapping names cannot be read. All are omitted if
+    they have more lines than the image, which they would hide.
     """
     scale = max(max(image.shape[:2]) / 1600, 0.35)
     line_height, occupied = round(30 * scale), list[tuple[int, int, int]]()
+    if len(names) * line_height > image.shape[0]:
+        return
     for name, (x, y) in sorted(names, key=lambda item: item[1][1]):
         width = text_width(name, scale)
         x = min(x, image.shape[1] - width - 2)  # not cut off

@@ -150,7 +150,7 @@ def shared_frames(
 def _find_frames(cfg: Mapping[str, Any]) -> tuple[str, Mapping[str, Any]]:
     """Return key and config of the dataset that reads the training frames; empty if none does."""
     key = next((key.removesuffix(".root") for key in DATA_ROOT_KEYS if get_node(cfg, key)), "")
-    return key, get_node(cfg, key) or {}
+    return key, get_node(cfg, key) if key else {}
 
 
 def check_consistent_options(

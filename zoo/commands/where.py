@@ -50,7 +50,8 @@ def run(paper: str, place: Sequence[str]) -> CommandResult:
         raise ValueError(f"there is no paper '{paper}'. Known: {', '.join(papers)}.")
     selected = in_paper
     if place:
-        kind, number = ["eq", *place][-2:]
+        word, number = ["eq", *place][-2:]
+        kind = next((kind for kind in KINDS if word.lower().startswith(kind)), word)  # Figure, eq.
         selected = [
             p for p in in_paper if p.kind == kind and f"{p.number}.".startswith(f"{number}.")
         ]

@@ -98,6 +98,8 @@ class Model(nn.Module):
             if name not in METHODS:
                 raise
             advice = advise_models(METHODS[name])
+            if name == "compose":
+                advice = f"zoo.layers gives the layers of every model that has them. {advice}"
             raise AttributeError(f"this model has no method {name}. {advice}") from error
 
     @staticmethod

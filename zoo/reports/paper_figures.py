@@ -15,7 +15,6 @@ class Figure(NamedTuple):
     command: str
 
 
-_PEOPLE_LAYERS = "edit factorized-people photo.jpg --layer all --out layers.png"
 _FACE_LAYERS = "edit factorized-faces photo.jpg --layer all --out layers.png"
 _FORECAST_ROWS = "forecast forecast-people clip.mp4 --frames 30 --layer all --out rows.png"
 _FACES = "predict keypointgan-faces photos --out faces"
@@ -33,15 +32,15 @@ FIGURES = {
             "accuracy by the number of landmarks, and their share on the subject",
             "compare factorized_h36m factorized_h36m_baseline_temp --grid num_landmarks=8,12,16",
         ),
-        "fig 3": Figure("keypoints, masks and heatmaps", _PEOPLE_LAYERS),
-        "fig 4": Figure("a forecast of KTH, with its layers", _FORECAST_ROWS),
+        "fig 3": Figure("keypoints, masks and heatmaps, here of a face", _FACE_LAYERS),
+        "fig 4": Figure("a forecast of KTH with its layers, here by our design", _FORECAST_ROWS),
         "fig 5": Figure(
             "scores of KTH by frame", "leaderboard forecast_kth work_dirs/forecast_kth"
         ),
         "fig 6": Figure("the background, foreground and mask of faces", _FACE_LAYERS),
         "fig 7": Figure("further landmarks of people and faces", _FACE_LAYERS),
         "fig 8": Figure("a diagram of the LSTM", "info forecast-kth"),
-        "fig 9": Figure("further forecasts of KTH", _FORECAST_ROWS),
+        "fig 9": Figure("further forecasts of KTH, here by our design", _FORECAST_ROWS),
         "fig 10": Figure(
             "forecasts of BAIR's robot",
             "forecast work_dirs/forecast_bair clip.mp4 --frames 28 --layer all --out rows.png",

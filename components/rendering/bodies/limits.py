@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+import cv2
 import torch
 from torch import Tensor
 
@@ -12,9 +13,12 @@ from components.rendering.bodies.anatomy import (
     HANDS,
     HEAD,
     HEAD_TOP,
+    HIPS,
     PARTS,
     SHINS,
+    SHOULDERS,
     THIGHS,
+    TRUNK,
     UPPER_ARMS,
     get_partner,
 )
@@ -39,6 +43,10 @@ BORDER_TOLERANCE = 0.02  # of half the picture's side
 HIDDEN = (
     "the picture hides the {parts}, or where it ends, so that cannot be drawn in its new place. "
     "Give a picture that shows it; edit --layer all shows the joints."
+)
+COVERED = (
+    "the {parts} lies behind the body, which hides it in its new place. Move the wrist beside the "
+    "body."
 )
 TURNED = (
     "the pose is turned by about {degrees} degrees from the picture, which does not show that side "
@@ -91,6 +99,28 @@ def find_limits(source: Landmarks, pose: Landmarks) -> Iterator[Finding]:
     ]
     if hidden and not missing:
         yield Finding("hidden_limb", HIDDEN, parts=" and the ".join(hidden))
+
+
+def find_covered_arms(source: Landmarks, drawn: Tensor) -> Iterator[Finding]:
+    """Yield a warning for each forearm that an edit has taken behind the trunk or the head.
+
+    Args:
+        source: the poses of the pictures, with their ``depths``.
+        drawn: (B, 15, 2), where the joints were drawn, since an arm cannot reach every place.
+    """
+    depths = need(source, "extra.depths")
+    is_moved = (drawn - source.xy).norm(dim=-1) > EDIT_TOLERANCE
+    poses = drawn.detach().float().cpu().numpy()
+    bodies = [cv2.convexHull(xy[[HEAD_TOP, *SHOULDERS, *HIPS]]) for xy in poses]
+    for index in FOREARMS:
+        part = PARTS[index]
+        is_within = [  # its middle or its wrist
+            any(cv2.pointPolygonTest(body, point, False) > 0 for point in (ends.mean(0), ends[1]))
+            for body, ends in zip(bodies, poses[:, [part.start, part.end]])
+        ]
+        is_behind = is_moved.new_tensor(is_within) & (depths[:, index] < depths[:, TRUNK])
+        if (is_moved[:, part.end] & is_behind).any():
+            yield Finding("covered_limb", COVERED, parts=part.name)
 
 
 def _is_known(pose: Landmarks) -> Tensor:

@@ -20,7 +20,7 @@ from components.ops.image import windows
 from components.rendering.bodies import anatomy
 from components.rendering.bodies.colours import refine_by_colour
 from components.rendering.bodies.geometry import trust_moved
-from components.rendering.bodies.limits import find_limits
+from components.rendering.bodies.limits import find_covered_arms, find_limits
 from components.rendering.bodies.part_maps import Parts
 from registry.contract import Batch, Landmarks, Outputs
 from registry.errors import ConfigError
@@ -148,6 +148,19 @@ def test_what_a_picture_cannot_give_is_named():
     [missing] = find_limits(source, make_pose(STANDING))
     assert "shows the shins" in missing
     assert not [*find_limits(source, make_pose(STANDING, hidden=anatomy.ANKLES))]
+
+
+def test_a_forearm_that_is_moved_behind_the_trunk_is_named():
+    in_front = torch.tensor([anatomy.USUAL_DEPTHS])
+    front, back = (make_pose(STANDING, depths=each) for each in (in_front, -in_front))
+    across, aside = STANDING.clone(), STANDING.clone()
+    across[11] = STANDING[8]  # the left hand reaches for the right shoulder
+    aside[11, 0] += 0.2
+    [covered] = find_covered_arms(back, across[None])
+    assert "left forearm lies behind the body" in covered
+    assert not [*find_covered_arms(front, across[None])]
+    assert not [*find_covered_arms(back, aside[None])]
+    assert not [*find_covered_arms(make_pose(across, depths=-in_front), across[None])]
 
 
 def test_a_thumb_that_the_network_has_missed_joins_its_hand_by_its_colour():

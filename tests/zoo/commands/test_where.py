@@ -41,6 +41,7 @@ def code_at(line):
         (["2"], "components/rasterizers/skeleton.py", "class Skeleton"),
         (["eq", "7"], "components/losses/prior_points.py", "class PriorPoints"),
         (["fig", "20"], "components/critics/multiscale_patch.py", "class MultiscalePatch"),
+        (["Figure", "20"], "components/critics/multiscale_patch.py", "class MultiscalePatch"),
         (["sec", "F.2"], "components/losses/redraw.py", "class Redraw"),
         (["table", "1"], "components/metrics/keypoint_error.py", "class KeypointError"),
     ],

@@ -338,6 +338,14 @@ def test_a_name_has_an_even_rim_and_hides_no_point():
     np.testing.assert_array_equal(named[30, 30], plain[30, 30])
 
 
+def test_many_names_do_not_hide_a_small_picture():
+    points, names = np.column_stack((np.full(15, 80.0), np.linspace(20, 100, 15))), ["wrist"] * 15
+    for height, has_names in (120, False), (240, True):
+        black = np.zeros((height, 160, 3), np.uint8)
+        named = draw_landmarks(black, points, names=names)
+        assert (named != draw_landmarks(black, points)).any() == has_names
+
+
 def test_names_of_near_points_stand_below_each_other():
     black, points = np.zeros((96, 160, 3), np.uint8), np.array([[10.0, 30], [10, 31]])
     one, two = (

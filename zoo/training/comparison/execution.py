@@ -20,6 +20,7 @@ from zoo.training.comparison.runs import STEPS_KEY, SweepRun
 from zoo.training.initial_weights import initial_weights
 
 FIRST_STAGES_DIR = "first_stages"
+NO_LABELS = "there are no test data. For scores against labels, and their differences, add --labels"
 
 
 def run_sequentially(runs: Sequence[SweepRun]) -> None:
@@ -64,7 +65,10 @@ def _train_and_score(run: SweepRun) -> dict[str, Any]:
         "panel": panels[-1].relative_to(run.folder.parent).as_posix() if panels else None,
         "scores": job.rows,
         "label_free": label_free,
-        "left_out": job.left_out,
+        "left_out": [
+            NO_LABELS if getattr(note, "code", None) == "no_scores" else note
+            for note in job.left_out
+        ],
     }
 
 
