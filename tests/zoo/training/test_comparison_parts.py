@@ -248,6 +248,15 @@ def test_equal_first_stages_are_trained_once_within_the_budget(tmp_path, monkeyp
     assert [row["group"] for row in found.differences] == ["later_clip=0.5"]
 
 
+@pytest.mark.slow
+def test_a_comparison_without_test_data_says_how_to_get_scores(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("zoo.training.comparison.execution.score_without_labels", lambda *_: [])
+    write_config(tmp_path, text=CONFIG + 'del data["test"]\n')
+    found = zoo.compare("tiny.py", options={"train.iterations": 1})
+    assert "add --labels" in found.format()
+
+
 def test_a_former_plan_keeps_its_lengths():
     first = {"model": {}, "train": {"iterations": 16}}
     config = {"model": {}, "train": {"iterations": 8}, "origins": {"tiny": first}}
