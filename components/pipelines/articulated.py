@@ -248,8 +248,8 @@ class Articulated(RenderingPipeline):
             is_edit = "scale" not in pose.extra  # the arms of a clip may well pass behind the body
             outputs = render(trust_moved(pose, source_pose) if is_edit else pose)
             findings = [*find_limits(source_pose, pose)]
-            if is_edit:
-                findings += find_covered_arms(source_pose, need(outputs, "motion.extra.joints"))
+            if is_edit and "joints" in (drawn := need(outputs, "motion").extra):
+                findings += find_covered_arms(source_pose.xy, drawn["joints"], drawn["depths"])
             for finding in findings:
                 if finding.code not in told:
                     told.add(finding.code)

@@ -20,6 +20,7 @@ if TYPE_CHECKING:  # preparing data needs no torch
 UNSURE_SCORE = 0.3  # a point with a lower score is drawn as unsure
 PART_OPACITY = 0.75  # at the peak of a part's map
 MAX_NAMES = 24  # of landmarks; more would hide the picture
+MAX_NAMES_SHARE = 1 / 3  # of an image's area
 RING_MARGIN = 24  # sixteenths of a pixel by which a ring is wider than a dot, so that it is hollow
 
 
@@ -116,11 +117,12 @@ def write_names(image: np.ndarray, names: Sequence[tuple[str, list[int]]]) -> No
     """Write each name at its position (x, y), or up to two lines lower to avoid another one.
 
     A name that does not fit is omitted, since overlapping names cannot be read. All are omitted if
-    they have more lines than the image, which they would hide.
+    they would hide much of the image.
     """
     scale = max(max(image.shape[:2]) / 1600, 0.35)
     line_height, occupied = round(30 * scale), list[tuple[int, int, int]]()
-    if len(names) * line_height > image.shape[0]:
+    area = line_height * sum(text_width(name, scale) for name, _ in names)
+    if area > MAX_NAMES_SHARE * image.shape[0] * image.shape[1]:
         return
     for name, (x, y) in sorted(names, key=lambda item: item[1][1]):
         width = text_width(name, scale)

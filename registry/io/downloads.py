@@ -54,6 +54,17 @@ def call_with_timeout[T](
     return future.result()
 
 
+def fetch_hub_size(url: str) -> int:
+    """Return the bytes of a file on the Hub, or 0 if it states none.
+
+    Raises:
+        TimeoutError: it has not answered for ``STALL_SECONDS``. The client raises the other errors.
+    """
+    from huggingface_hub import get_hf_file_metadata
+
+    return call_with_timeout(partial(get_hf_file_metadata, url, timeout=STALL_SECONDS)).size or 0
+
+
 def hub_file(repo_id: str, revision: str | None, filename: str) -> Path:
     """Return a file of a Hub repository, from the Hub client's cache or by downloading it once.
 
@@ -73,8 +84,7 @@ def hub_file(repo_id: str, revision: str | None, filename: str) -> Path:
             return Path(cached)
         url = hub.hf_hub_url(repo_id, filename, revision=revision)
         # asked first, because the download retries an unreachable host for minutes
-        get_metadata = partial(hub.get_hf_file_metadata, url)
-        size = with_reconnects(lambda: call_with_timeout(get_metadata)).size or 0
+        size = with_reconnects(partial(fetch_hub_size, url))
         write_line(f"downloading {filename} of {repo_id} ({size / 1e6:.0f} MB), once")
         return Path(with_retries(lambda: hub.hf_hub_download(repo_id, filename, revision=revision)))
     except MemoryError:

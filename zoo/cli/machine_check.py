@@ -275,7 +275,7 @@ def _check_hub() -> Outcome:
     import huggingface_hub as hub
     from huggingface_hub import constants
 
-    from registry.io.downloads import call_with_timeout
+    from registry.io.downloads import fetch_hub_size
 
     if constants.HF_HUB_OFFLINE:
         return "note", "not asked, because HF_HUB_OFFLINE is set"
@@ -283,7 +283,7 @@ def _check_hub() -> Outcome:
     url = hub.hf_hub_url(repo_id, WEIGHTS_FILE, revision=revision)
     token = "a token is set" if hub.get_token() else "no token is set"
     try:
-        call_with_timeout(lambda: hub.get_hf_file_metadata(url))
+        fetch_hub_size(url)
     except Exception as error:  # of the client's HTTP library
         reason = redact(format_error(error))[:200]  # in this order: a cut token would be missed
         return "note", f"{constants.ENDPOINT} does not serve {repo_id} ({reason}); {token}"

@@ -13,7 +13,7 @@ from torch.overrides import TorchFunctionMode
 from components.layers.pretrained.transformers_backbone import TransformersBackbone, model_file
 from registry.errors import ConfigError, MissingWeightsError, did_you_mean, prefix_errors
 from registry.image_size import ImageSize
-from registry.io.downloads import call_with_timeout, hub_file
+from registry.io.downloads import fetch_hub_size, hub_file
 from registry.io.external_weights import read_weights
 from registry.io.hub_models import split_revision
 from registry.legacy_weights import is_legacy_file
@@ -243,7 +243,7 @@ def _check_hub_reachable(name: str) -> None:
     timm's own download retries each of several file names, which takes minutes.
     """
     import timm
-    from huggingface_hub import get_hf_file_metadata, hf_hub_url, try_to_load_from_cache
+    from huggingface_hub import hf_hub_url, try_to_load_from_cache
 
     cfg: Any = timm.models.get_pretrained_cfg(name)
     if cfg is None or not cfg.hf_hub_id or os.environ.get("TIMM_USE_OLD_CACHE", "0") != "0":
@@ -255,7 +255,7 @@ def _check_hub_reachable(name: str) -> None:
     if any(isinstance(path, str) for path in cached):
         return
     try:
-        call_with_timeout(lambda: get_hf_file_metadata(hf_hub_url(repo_id, "config.json")))
+        fetch_hub_size(hf_hub_url(repo_id, "config.json"))
     except Exception as error:
         if getattr(error, "response", None) is None:  # an HTTP status is timm's to handle
             raise

@@ -18,7 +18,6 @@ from components.rendering.bodies.anatomy import (
     SHINS,
     SHOULDERS,
     THIGHS,
-    TRUNK,
     UPPER_ARMS,
     get_partner,
 )
@@ -101,26 +100,28 @@ def find_limits(source: Landmarks, pose: Landmarks) -> Iterator[Finding]:
         yield Finding("hidden_limb", HIDDEN, parts=" and the ".join(hidden))
 
 
-def find_covered_arms(source: Landmarks, drawn: Tensor) -> Iterator[Finding]:
+def find_covered_arms(before: Tensor, after: Tensor, depths: Tensor) -> Iterator[Finding]:
     """Yield a warning for each forearm that an edit has taken behind the trunk or the head.
 
     Args:
-        source: the poses of the pictures, with their ``depths``.
-        drawn: (B, 15, 2), where the joints were drawn, since an arm cannot reach every place.
+        before, after: (B, 15, 2), the joints of the pictures, and where they were drawn.
+        depths: (B, P), how far each part was drawn before the trunk.
     """
-    depths = need(source, "extra.depths")
-    is_moved = (drawn - source.xy).norm(dim=-1) > EDIT_TOLERANCE
-    poses = drawn.detach().float().cpu().numpy()
-    bodies = [cv2.convexHull(xy[[HEAD_TOP, *SHOULDERS, *HIPS]]) for xy in poses]
     for index in FOREARMS:
-        part = PARTS[index]
-        is_within = [  # its middle or its wrist
-            any(cv2.pointPolygonTest(body, point, False) > 0 for point in (ends.mean(0), ends[1]))
-            for body, ends in zip(bodies, poses[:, [part.start, part.end]])
-        ]
-        is_behind = is_moved.new_tensor(is_within) & (depths[:, index] < depths[:, TRUNK])
-        if (is_moved[:, part.end] & is_behind).any():
-            yield Finding("covered_limb", COVERED, parts=part.name)
+        has_entered = _overlaps_body(after, index) & ~_overlaps_body(before, index)
+        if (has_entered & (depths[:, index] < 0).cpu()).any():
+            yield Finding("covered_limb", COVERED, parts=PARTS[index].name)
+
+
+def _overlaps_body(poses: Tensor, index: int) -> Tensor:
+    """Return in which poses (B,) the middle or the end of a part lies on the trunk or the head."""
+    overlaps = []
+    for xy in poses.detach().float().cpu().numpy():
+        body = cv2.convexHull(xy[[HEAD_TOP, *SHOULDERS, *HIPS]])
+        start, end = xy[[PARTS[index].start, PARTS[index].end]]
+        points = (start + end) / 2, end
+        overlaps.append(any(cv2.pointPolygonTest(body, point, False) > 0 for point in points))
+    return torch.tensor(overlaps)
 
 
 def _is_known(pose: Landmarks) -> Tensor:

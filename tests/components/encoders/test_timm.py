@@ -201,7 +201,7 @@ def test_without_a_network_nothing_starts_from_random_weights(monkeypatch):
     def offline(*args, **kwargs):
         raise OSError("no route to host")
 
-    monkeypatch.setattr("huggingface_hub.get_hf_file_metadata", lambda url: None)
+    monkeypatch.setattr("components.layers.pretrained.backbone.fetch_hub_size", lambda url: 0)
     monkeypatch.setattr("timm.models._builder.load_state_dict_from_hf", offline)
     assert fault(weights="timm") == (
         f"{PLACE}cannot download the weights of timm's '{SMALL}': OSError: no route to host. "

@@ -152,15 +152,13 @@ def test_what_a_picture_cannot_give_is_named():
 
 def test_a_forearm_that_is_moved_behind_the_trunk_is_named():
     in_front = torch.tensor([anatomy.USUAL_DEPTHS])
-    front, back = (make_pose(STANDING, depths=each) for each in (in_front, -in_front))
-    across, aside = STANDING.clone(), STANDING.clone()
-    across[11] = STANDING[8]  # the left hand reaches for the right shoulder
-    aside[11, 0] += 0.2
-    [covered] = find_covered_arms(back, across[None])
+    standing, across = STANDING[None], STANDING[None].clone()
+    across[0, 11] = STANDING[8]  # the left hand reaches for the right shoulder
+    [covered] = find_covered_arms(standing, across, -in_front)
     assert "left forearm lies behind the body" in covered
-    assert not [*find_covered_arms(front, across[None])]
-    assert not [*find_covered_arms(back, aside[None])]
-    assert not [*find_covered_arms(make_pose(across, depths=-in_front), across[None])]
+    assert not [*find_covered_arms(standing, across, in_front)]
+    assert not [*find_covered_arms(standing, standing + 0.2, -in_front)]
+    assert not [*find_covered_arms(across, across + 0.01, -in_front)]  # it was there before
 
 
 def test_a_thumb_that_the_network_has_missed_joins_its_hand_by_its_colour():

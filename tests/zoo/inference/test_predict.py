@@ -16,7 +16,7 @@ from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from components.data.store.writer import prepare
 from components.datasets.puppets import Puppets
-from components.visualization.landmarks import draw_landmarks
+from components.visualization.landmarks import draw_landmarks, write_names
 from registry.errors import ConfigError
 from registry.raw import About, RawClip
 from tests.support.tiny.tracks import make_tracks
@@ -338,12 +338,19 @@ def test_a_name_has_an_even_rim_and_hides_no_point():
     np.testing.assert_array_equal(named[30, 30], plain[30, 30])
 
 
-def test_many_names_do_not_hide_a_small_picture():
-    points, names = np.column_stack((np.full(15, 80.0), np.linspace(20, 100, 15))), ["wrist"] * 15
-    for height, has_names in (120, False), (240, True):
-        black = np.zeros((height, 160, 3), np.uint8)
-        named = draw_landmarks(black, points, names=names)
-        assert (named != draw_landmarks(black, points)).any() == has_names
+@pytest.mark.parametrize(
+    ("shape", "name", "count", "is_written"),
+    [
+        ((120, 160), "left_shoulder", 15, False),
+        ((240, 320), "left_shoulder", 15, True),
+        ((480, 640), "B12", 96, True),  # the wells of a plate
+        ((270, 1920), "arena 10", 10, True),
+    ],
+)
+def test_names_are_left_out_only_if_they_would_hide_the_picture(shape, name, count, is_written):
+    black = np.zeros((*shape, 3), np.uint8)
+    write_names(black, [(name, [x, 50]) for x in range(0, shape[1], shape[1] // count)][:count])
+    assert black.any() == is_written
 
 
 def test_names_of_near_points_stand_below_each_other():

@@ -2,6 +2,7 @@
 
 import copy
 import io
+import runpy
 from dataclasses import replace
 from functools import partial
 
@@ -13,9 +14,12 @@ from torch.testing import assert_close
 
 import zoo
 from components.base_pipeline import BasePipeline
+from components.data.synthetic.face_drawing import draw_face
 from components.datasets.puppets import Puppets
+from components.pipelines.heads import Heads
 from registry.contract import Batch, Landmarks, Outputs
 from tests.support.cases import sweep
+from tests.support.paths import ROOT
 from zoo.errors import HubUnreachableError, NotCachedError
 
 pytestmark = pytest.mark.filterwarnings("ignore::zoo.KeypointZooWarning")
@@ -26,12 +30,21 @@ PUPPET = Puppets(split="test", image_size=64).image(0)
 HALF_TOLERANCE = 0.02  # a hundredth of the image's side, or five grey levels
 
 
+def draw_cat():
+    with pytest.MonkeyPatch.context() as patch:
+        patch.syspath_prepend(str(ROOT / "tools/zoo"))
+        return runpy.run_path(str(ROOT / "tools/zoo/drawn_cat.py"))["draw_cat"](0, 200, 0.0)
+
+
 def load(name):
     try:
         model = zoo.load(name)
     except (HubUnreachableError, NotCachedError) as error:
         pytest.skip(str(error))
-    return model, model.preprocess([PUPPET]).images
+    picture = PUPPET
+    if isinstance(model, Heads):  # it draws only a head that it finds
+        picture = draw_cat() if name == "keypointgan-cats" else draw_face(200)
+    return model, model.preprocess([picture]).images
 
 
 @pytest.mark.parametrize("name", sweep(BUNDLED, slow=MAIN))

@@ -155,6 +155,8 @@ def test_every_config_can_be_built_from_json_without_memory():
     seen = set()
     for file in sorted(CONFIGS.glob("*.py")):
         cfg = load_config(file)
+        if cfg.get("keypoint_names") == "prior" and "edges" in cfg:  # poses would give these
+            cfg = load_config(file, {"num_landmarks": 2, "edges": [[0, 1]]})
         text = json.dumps(get_architecture(cfg))
         if (kind := re.sub(r"\d[\d.e, -]*", "", text)) in seen:
             continue

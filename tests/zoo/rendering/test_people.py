@@ -2,6 +2,7 @@
 
 import re
 import runpy
+from dataclasses import replace
 from pathlib import Path
 
 import cv2
@@ -12,7 +13,7 @@ import torch
 import zoo
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
-from components.rendering.bodies import limits
+from components.rendering.bodies import anatomy, limits
 from registry.findings import KeypointZooWarning
 from tests.support.paths import ROOT
 from zoo.cli import main
@@ -52,6 +53,19 @@ def read(file):
 def is_shirt(image):
     red, green = np.moveaxis(image[..., :2].astype(int), -1, 0)
     return red > 2 * green
+
+
+def test_an_edit_that_hides_a_forearm_warns_and_a_clip_does_not(model, photo):
+    picture = torch.from_numpy(photo).permute(2, 0, 1)[None] / 255
+    found = model.find_subject(picture)
+    xy, depths = found.xy.clone(), found.extra["depths"].clone()
+    xy[0, [WRIST - 1, WRIST]] = xy[0, [anatomy.HIPS[1], anatomy.SHOULDERS[0]]]  # across the chest
+    depths[:, [*anatomy.FOREARMS, *anatomy.HANDS]] = -1
+    edited = replace(found, xy=xy, extra={**found.extra, "depths": depths})
+    with pytest.warns(KeypointZooWarning, match="left forearm lies behind the body"):
+        model.renderer(picture, found)(edited)
+    driven = replace(edited, extra={**edited.extra, "scale": torch.ones(1)})
+    model.renderer(picture, found)(driven)  # a warning would fail the test
 
 
 def test_a_moved_wrist_changes_its_arm_and_keeps_all_other_pixels(photo):

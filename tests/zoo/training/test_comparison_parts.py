@@ -254,7 +254,7 @@ def test_a_comparison_without_test_data_says_how_to_get_scores(tmp_path, monkeyp
     monkeypatch.setattr("zoo.training.comparison.execution.score_without_labels", lambda *_: [])
     write_config(tmp_path, text=CONFIG + 'del data["test"]\n')
     found = zoo.compare("tiny.py", options={"train.iterations": 1})
-    assert "add --labels" in found.format()
+    assert "has no data.test. To get them, give --data and --labels" in found.format()
 
 
 def test_a_former_plan_keeps_its_lengths():

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from registry.errors import RunError
+from registry.findings import Finding
 from registry.io.atomic import write_json
 from registry.io.folders import lock_file_of
 from registry.io.locks import exclusive_lock
@@ -20,7 +21,7 @@ from zoo.training.comparison.runs import STEPS_KEY, SweepRun
 from zoo.training.initial_weights import initial_weights
 
 FIRST_STAGES_DIR = "first_stages"
-NO_LABELS = "there are no test data. For scores against labels, and their differences, add --labels"
+NO_LABELS = "no scores against labels, since {reason}. To get them, give --data and --labels."
 
 
 def run_sequentially(runs: Sequence[SweepRun]) -> None:
@@ -65,11 +66,15 @@ def _train_and_score(run: SweepRun) -> dict[str, Any]:
         "panel": panels[-1].relative_to(run.folder.parent).as_posix() if panels else None,
         "scores": job.rows,
         "label_free": label_free,
-        "left_out": [
-            NO_LABELS if getattr(note, "code", None) == "no_scores" else note
-            for note in job.left_out
-        ],
+        "left_out": list(map(_explain, job.left_out)),
     }
+
+
+def _explain(note: str) -> str:
+    """Return a note on a score that was left out; a comparison still has those without labels."""
+    if isinstance(note, Finding) and note.code == "no_scores":
+        return NO_LABELS.format(**note.values)
+    return note
 
 
 def _train_first_stages(cfg: Mapping[str, Any], work_dir: Path, out: Path) -> Path:
