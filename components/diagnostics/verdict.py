@@ -54,8 +54,8 @@ SLIDING = (
 )
 EXCHANGED = (
     "partner limbs seem to be exchanged after they cross, so strides would be counted twice: "
-    "landmarks {pairs}. Of the configs, discovery_student tells them apart best. Or label the "
-    "frame {frame} for keypoint-zoo fit."
+    "landmarks {pairs}. To tell them apart, label the frame {frame} for keypoint-zoo fit. "
+    "Without labels, discovery_student does so best."
 )
 
 

@@ -40,8 +40,8 @@ def record_framing(cfg: Mapping[str, Any], dataset: Any) -> Framing:
         The record. It has an ``image_size`` only if the config's does not settle that.
     """
     record = describe_dataset(dataset)
-    is_described = bool(record)
-    if "fit" not in record:
+    is_described, has_finder = bool(record), bool(list_finders(dataset)[0])
+    if "fit" not in record and not has_finder:  # a finder's crops were stretched, as new ones are
         record |= stated_framing(cfg)
     if is_described or is_shipped(type(unwrap_dataset(dataset))):
         record.setdefault("background", list(WHITE))
@@ -53,7 +53,7 @@ def record_framing(cfg: Mapping[str, Any], dataset: Any) -> Framing:
             with suppress(Exception):  # the trial step reports a transform that fails
                 size = stated if measure_size(dataset, transforms) == stated else size
         record |= size
-    if list_finders(dataset)[0] and (store := _find_frame_source(dataset)).shows_subjects:
+    if has_finder and (store := _find_frame_source(dataset)).shows_subjects:
         record[CROP_SIZE_KEY] = store.about["image_size"]
     return record
 

@@ -42,6 +42,9 @@ CHOSEN = [
     Journey("own with a part for training", transparent="scene", layout="video", has_test_set=True),
     Journey("own forecast", shape="tall", layout="clips", has_test_set=True),
     Journey("forecast", layout="prepared by a finder"),
+    Journey(
+        "fomm", shape="wide", framing="pad", layout="prepared by a finder", frames_test_set=True
+    ),
     Journey("own renderer", transparent="black", exports_renderer=True),
     Journey("keypointgan", framing="region", layout="prepared"),
 ]

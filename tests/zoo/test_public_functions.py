@@ -7,8 +7,11 @@ from pathlib import Path
 
 import numpy as np
 import pytest
+from PIL import Image
 
 import zoo
+from components.data.media.video_writer import write_video
+from components.datasets.puppets import Puppets
 from tests.support.hub_server import serve
 from tests.support.hub_state import ALICE
 from tests.support.hub_worker import Worker
@@ -99,6 +102,20 @@ def use_models(zoo, path):
     assert zoo.list(pretrained=np.True_) == zoo.list(pretrained=True)
 
 
+def use_drawing(zoo, path):
+    name = np.str_("factorized-puppets")
+    frames = [Puppets(split="test", image_size=64).image(t) for t in range(12)]
+    write_video("puppet.mp4", frames, 25)
+    Image.fromarray(frames[0]).save("puppet.png")
+    picture, clip = path("puppet.png"), path("puppet.mp4")
+    assert zoo.layers(name, picture)["mask"].shape[:2] == (64, 64)
+    zoo.edit(name, picture, {ONE: np.array([3, -2])}, path("edited.png"))
+    zoo.swap(name, [picture, picture], path("swapped.png"))
+    zoo.animate(name, picture, clip, path("moved.mp4"), batch_size=TWO)
+    zoo.forecast("forecast-puppets", clip, path("next.mp4"), frames=TWO, border=np.False_)
+    assert all(map(os.path.isfile, ("edited.png", "swapped.png", "moved.mp4", "next.mp4")))
+
+
 def push(kind, folder):
     return zoo.push(KINDS[kind](folder), np.str_("alice/tiny"), private=np.False_)
 
@@ -106,16 +123,13 @@ def push(kind, folder):
 @pytest.mark.exhaustive
 @pytest.mark.usefixtures("short_summaries")
 @pytest.mark.filterwarnings("ignore::zoo.KeypointZooWarning")  # of models that took one step
-@pytest.mark.parametrize(
-    "kind",
-    ["result", *(pytest.param(kind, marks=pytest.mark.exhaustive) for kind in ("str", "path"))],
-)
+@pytest.mark.parametrize("kind", KINDS)
 def test_every_public_function_takes_paths_and_numpy_numbers(kind, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(index, "_registered", {})
     annotated(prepare_walk(tmp_path), frames=3)
     recorder = Recorder()
-    for use in (use_training, use_prediction, use_models):
+    for use in (use_training, use_prediction, use_models, use_drawing):
         use(recorder, KINDS[kind])
     with serve(tmp_path / "hub") as hub, Worker(hub.url, tmp_path, HF_TOKEN=ALICE) as client:
         pushed = client("tests.zoo.test_public_functions.push", kind, tmp_path / "copy")
