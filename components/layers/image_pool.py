@@ -3,8 +3,6 @@
 import torch
 from torch import Tensor, nn
 
-from components.ops.backend.transfer import upload
-
 
 class ImagePool(nn.Module):
     """A pool of earlier fakes; once it is full, half of the critic's fakes come from it.
@@ -29,40 +27,32 @@ class ImagePool(nn.Module):
         super().__init__()
         self.register_buffer("pool", torch.zeros(size, *shape))
         self.register_buffer("filled", torch.zeros((), dtype=torch.long))
-        self._host_copy: tuple[Tensor | None, int, int] = None, 0, 0  # buffer, version, value
-
-    def _num_filled(self) -> int:
-        """Return ``filled`` without waiting for a GPU, unless others have changed the buffer.
-
-        Loading a checkpoint writes to it, and activation checkpointing swaps in an earlier one.
-        """
-        buffer, version, value = self._host_copy
-        return value if buffer is self.filled and version == buffer._version else int(self.filled)
-
-    def forward(self, fake: Tensor) -> Tensor:
-        exchange = self._exchange
-        # Each fill level would be compiled anew. A decorator would make every import slow.
-        if torch.compiler.is_compiling():
-            exchange = torch.compiler.disable(exchange)
-        return exchange(fake)
 
     @torch.no_grad()
-    def _exchange(self, fake: Tensor) -> Tensor:
-        batch, size = len(fake), len(self.pool)
-        filled = self._num_filled()
+    def forward(self, fake: Tensor) -> Tensor:
+        """Store the fakes while there is room; after that, exchange each with probability 1/2.
+
+        No shape and no branch depends on the fill level, so the host never waits for it, and one
+        compiled graph serves every step.
+
+        Raises:
+            ValueError: the batch is larger than the pool.
+        """
+        batch, size, device = len(fake), len(self.pool), self.pool.device
         if batch > size:
             raise ValueError(
                 f"a history of {size} images needs batches of at most {size}, got {batch}."
             )
-        num_new = min(batch, size - filled)
-        self.pool[filled : filled + num_new] = fake[:num_new].to(self.pool.dtype)
-        self.filled += num_new
-        self._host_copy = self.filled, self.filled._version, filled + num_new
-        # drawn on the CPU: the checkpoint restores that generator on every device
-        slots = torch.randperm(filled or 1)[: batch - num_new]
-        swap = torch.rand(batch - num_new) < 0.5
-        slots, swap = upload(slots, fake.device), upload(swap, fake.device)[:, None, None, None]
-        remaining, stored = fake[num_new:], self.pool[slots]
-        replayed = torch.where(swap, stored.to(fake.dtype), remaining)
-        self.pool[slots] = torch.where(swap, remaining.to(stored.dtype), stored)
-        return torch.cat((fake[:num_new], replayed))
+        positions = self.filled + torch.arange(batch, device=device)
+        has_room = positions < size
+        # the slots that earlier batches have filled come first, in a random order
+        is_empty = torch.arange(size, device=device) >= self.filled
+        shuffled = (torch.rand(size, device=device) + 2 * is_empty).argsort()
+        slots = torch.where(has_room, positions, shuffled[(positions - size).clamp_min(0)])
+        is_exchanged = (torch.rand(batch, device=device) < 0.5) & ~has_room
+        is_stored = is_exchanged | has_room
+
+        stored = self.pool[slots]
+        self.pool[slots] = torch.where(is_stored.view(-1, 1, 1, 1), fake.to(stored.dtype), stored)
+        self.filled.add_(batch).clamp_(max=size)
+        return torch.where(is_exchanged.view(-1, 1, 1, 1), stored.to(fake.dtype), fake)

@@ -8,7 +8,8 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from components.ops.backend.tracing import is_traced
+from components.ops.backend.memory_format import match_memory_format
+from components.ops.backend.tracing import is_exported
 from components.ops.grid import at_least_float32
 
 
@@ -29,11 +30,24 @@ class InstanceNorm(nn.InstanceNorm2d):
         Raises:
             ValueError: there is one pixel, in training.
         """
-        if is_traced() or not x.is_cpu or x.shape[-2:].numel() == 1:
+        if is_exported() or x.shape[-2:].numel() == 1:
             return super().forward(x)
+        if torch.compiler.is_compiling():
+            return self._normalize(x)
+        if not x.is_cpu:
+            return match_memory_format(super().forward(x), x)
         return _InstanceNormFunction.apply(
             x, self.eps, *((self.weight, self.bias) if self.affine else ())
         )
+
+    def _normalize(self, x: Tensor) -> Tensor:
+        """Return the formula, which the compiler fuses in the memory format of its neighbours."""
+        x_float = at_least_float32(x)
+        variance, mean = torch.var_mean(x_float, dim=(2, 3), correction=0, keepdim=True)
+        normalized = (x_float - mean) * (variance + self.eps).rsqrt()
+        if self.affine:
+            normalized = normalized * self.weight[:, None, None] + self.bias[:, None, None]
+        return normalized.to(x.dtype)
 
 
 class _InstanceNormFunction(torch.autograd.Function):

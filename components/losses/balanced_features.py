@@ -42,6 +42,7 @@ class BalancedFeatures(nn.Module):
 
     reads = ("render", "batch.target")
     fetches_weights = True
+    autocasts = True
 
     usual: Tensor  # layer_scales
 

@@ -40,6 +40,7 @@ class LandmarkFeatures(nn.Module):
     """
 
     reads = ("landmarks", "render", "batch.target")
+    autocasts = True
 
     def __init__(
         self,

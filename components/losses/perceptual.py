@@ -80,6 +80,7 @@ class Perceptual(nn.Module):
 
     reads = ("render", "batch.target")
     fetches_weights = True
+    autocasts = True
 
     mean: Tensor
     std: Tensor

@@ -40,6 +40,8 @@ class Limbs(nn.Module):
 
     fills: Ports = (Port("drawn", blank=0),)
 
+    adjacency: Tensor | None
+
     def __init__(
         self,
         *,
@@ -52,6 +54,8 @@ class Limbs(nn.Module):
         super().__init__()
         self.size = map_size or as_size(image_size)
         self.limbs = [(first, second) for first, second in edges]
+        strengths = adjacency(self.limbs) if self.limbs else None
+        self.register_buffer("adjacency", strengths, persistent=False)
         self.sigma = sigma
         self.tip = tip
         degrees = Counter(end for limb in self.limbs for end in limb)
@@ -78,4 +82,4 @@ class Limbs(nn.Module):
 
     def edges(self) -> Tensor | None:
         """Return 1 for each limb (N, N), with N one more than the highest landmark; or None."""
-        return adjacency(self.limbs) if self.limbs else None
+        return self.adjacency

@@ -38,6 +38,7 @@ class Skeleton(nn.Module):
 
     fills: Ports = (Port("drawn", channels=1, blank=-1),)
     blank = -1.0
+    adjacency: Tensor
 
     def __init__(
         self,
@@ -54,6 +55,7 @@ class Skeleton(nn.Module):
         if not edges:
             raise ValueError("edges is empty; set at least one limb, for example edges=((0, 1),).")
         self.limbs = [tuple(edge) for edge in edges]
+        self.register_buffer("adjacency", adjacency(self.limbs), persistent=False)
         self.image_size, self.stride = image_size, stride
         self.sigma = sigma
         self.squared = squared
@@ -82,7 +84,7 @@ class Skeleton(nn.Module):
 
     def edges(self) -> Tensor:
         """Return 1 for each drawn limb (N, N), with N one more than the highest landmark."""
-        return adjacency(self.limbs)
+        return self.adjacency
 
     def _intensity(self, sq_distance: Tensor) -> Tensor:
         distance = sq_distance if self.squared else (sq_distance + 1e-6).sqrt()

@@ -80,10 +80,13 @@ class Loss(Network, Protocol):
             config that does not fill them is rejected before training.
         undivided: the last batch's loss before normalisation, a scalar without gradient. Set by
             losses that are divided by their running mean, whose value does not show progress.
+        autocasts: whether ``train.amp`` calls it under autocast, which speeds up a network inside
+            it. It must then compute its distances in float32. Other losses run in float32.
     """
 
     reads: tuple[str, ...] = ()
     undivided: Tensor | None = None
+    autocasts: bool = False
 
     @abstractmethod
     def __call__(self, outputs: Outputs, batch: Batch) -> Tensor:

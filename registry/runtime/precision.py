@@ -7,7 +7,7 @@ A network takes part through the method ``in_precision`` of :class:`registry.pro
 import copy
 import hashlib
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import cache
@@ -19,6 +19,7 @@ from torch import Tensor, nn
 
 from registry.runtime.device import fast_bfloat16
 from registry.runtime.int8 import has_int8_kernels
+from registry.runtime.process_state import disable_tf32
 from registry.runtime.progress import write_line
 from registry.signatures import call_optional, find_method
 
@@ -83,6 +84,9 @@ def use_precision(name: str) -> Iterator[None]:
     It applies to ``zoo.predict``, ``zoo.fit`` and training. The methods of a loaded model always
     compute in float32. Results in int8 repeat exactly only on one installation and kind of CPU.
 
+    Recent NVIDIA GPUs round the inputs of float32 convolutions to TF32, with ten bits of mantissa.
+    ``float32`` turns that off too, for all networks and, since torch has one flag, in all threads.
+
     Args:
         name: ``float32``, ``int8``, ``bfloat16``, or ``auto`` for the fastest one of the device. A
             device that lacks a precision computes in float32, and a line on stderr says so. Only
@@ -97,7 +101,7 @@ def use_precision(name: str) -> Iterator[None]:
     names = (AUTO, EXACT, *LOWER_PRECISIONS)
     if name not in names:
         raise ValueError(f"there is no precision {name!r}. Give one of {', '.join(names)}.")
-    with _requested.set(name):
+    with _requested.set(name), disable_tf32() if name == EXACT else nullcontext():
         yield
 
 

@@ -31,6 +31,21 @@ def use_cudnn_benchmark(enabled: bool) -> Iterator[None]:
 
 
 @contextlib.contextmanager
+def disable_tf32() -> Iterator[None]:
+    """Let a GPU convolve in IEEE float32 within a block.
+
+    By default, cuDNN rounds the inputs of convolutions to TF32, which has ten bits of mantissa.
+    """
+    # unlike `fp32_precision`, this flag also keeps torch's older readers of the setting working
+    previous = torch.backends.cudnn.allow_tf32
+    torch.backends.cudnn.allow_tf32 = False
+    try:
+        yield
+    finally:
+        torch.backends.cudnn.allow_tf32 = previous
+
+
+@contextlib.contextmanager
 def allow_open_files(count: int) -> Iterator[None]:
     """Raise the limit on open files to ``count`` within a block, as far as the system allows."""
     try:

@@ -164,8 +164,8 @@ def check_network(node: Mapping[str, Any], role: str) -> None:
         require(equal, f"{name}: a saved and loaded copy returns a different output")
     if fast_bfloat16("cpu"):  # other CPUs never use it, and lack some of its kernels
         with check_step(name, "bfloat16 autocast"), torch.no_grad():
-            # losses are computed outside autocast, from what networks returned inside it
-            amp = role != "losses"
+            # most losses are computed outside autocast, from what networks returned inside it
+            amp = role != "losses" or getattr(network, "autocasts", False)
             amp_inputs = inputs if amp else map_floats(inputs, lambda tensor: tensor.bfloat16())
             with torch.autocast("cpu", torch.bfloat16, enabled=amp):
                 run(network.train(), amp_inputs)

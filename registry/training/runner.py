@@ -242,8 +242,6 @@ def _prepare_module(job: Job) -> torch.optim.Optimizer:
         job.ema = WeightAverage(pipeline, settings.ema)
     if settings.checkpointing:
         enable_checkpointing(pipeline)
-    if settings.compile:
-        pipeline.compile()
     return build_optimizer(job.module, settings, job.runner_settings.get("optim_wrapper"))
 
 
@@ -286,6 +284,11 @@ def _train(job: Job, stage: Stage, cleanup: contextlib.ExitStack) -> None:
     if settings.fsdp and world_size > 1:
         job.shard()
         optimizer = build_optimizer(job.module, settings, job.runner_settings.get("optim_wrapper"))
+    if settings.compile:
+        # FSDP frees the parameters between two steps, whereas a CUDA graph keeps their addresses
+        job.module.compile_losses(cuda_graphs=device.type == "cuda" and not job.sharded)
+        # Frees the graphs' memory, and keeps later runs below torch's limit on recompilations.
+        cleanup.callback(torch.compiler.reset)
     loader = train_loader(
         job.datasets,
         iterations=settings.iterations,

@@ -1,7 +1,7 @@
 """The module that is trained (pipeline and losses), and one training step."""
 
 import math
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from itertools import groupby
 from typing import Any
@@ -18,6 +18,7 @@ from registry.errors import ConfigError, format_error
 from registry.field_checks import adds_source_landmarks
 from registry.findings import Finding
 from registry.runtime.device import fast_bfloat16 as fast_bfloat16  # also public here
+from registry.runtime.modules import unwrap_model
 from registry.training.step_counter import find_step_counts
 
 
@@ -39,9 +40,12 @@ class TrainModule(BaseModel):  # type: ignore[misc]
     Attributes:
         notes: a warning for each loss in which a network has been frozen.
         defers_pixels: compute an image only if something reads it; cached features do not.
+        uses_cuda_graphs: whether :meth:`compile_losses` has turned them on.
     """
 
     defers_pixels = False
+    uses_cuda_graphs = False
+    _compiled_losses: Callable[[Batch, str, bool], dict[str, Tensor]] | None = None
 
     def __init__(
         self, pipeline: nn.Module, losses: Mapping[str, nn.Module], transforms: Any
@@ -60,27 +64,68 @@ class TrainModule(BaseModel):  # type: ignore[misc]
         in [0, 1]; and ``undivided_NAME`` for a loss that is divided by its own running mean.
         """
         device = next(self.pipeline.parameters()).device
-        with torch.autocast(device.type, enabled=False):  # bfloat16 splines are off by a pixel
-            batch: Batch = to_batch(arrays, device, self.transforms, defers=self.defers_pixels)
-        pipeline: Any = self.pipeline
-        outputs = pipeline(batch)
-        if adds_source_landmarks(pipeline, dict(self.losses.items())):
-            outputs = pipeline._with_source_landmarks(outputs, batch)
+        amp = torch.is_autocast_enabled(device.type)
+        # Splines in bfloat16 are off by a pixel. And if autocast were on when a compiled function
+        # is entered, the backward pass of its float32 parts would be compiled under autocast too.
         with torch.autocast(device.type, enabled=False):
-            values = {f"loss_{name}": loss(outputs, batch) for name, loss in self.losses.items()}
-            for name, value in zip(self.losses, values.values()):
-                if not isinstance(value, Tensor):
-                    raise ConfigError(
-                        f"losses.{name} returns a {type(value).__name__}. Return one scalar "
-                        "tensor, and make each further term a loss of its own."
-                    )
-            render, target = outputs.render, batch.target
-            if render is not None and target is not None and render.shape == target.shape:
-                values["pixel_error"] = (render.detach().to(target) - target).abs().mean()
+            batch: Batch = to_batch(arrays, device, self.transforms, defers=self.defers_pixels)
+            if self._compiled_losses is None:
+                return self.compute_losses(batch, device.type, amp)
+            if not self.uses_cuda_graphs:
+                return self._compiled_losses(batch, device.type, amp)
+            torch.compiler.cudagraph_mark_step_begin()  # type: ignore[no-untyped-call]
+            values = self._compiled_losses(batch, device.type, amp)
+        # the graph's next replay overwrites its outputs, but the log keeps them for many steps
+        return {name: value.clone() for name, value in values.items()}
+
+    def compute_losses(self, batch: Batch, device_type: str, amp: bool) -> dict[str, Tensor]:
+        """Run the pipeline and the losses on a transformed batch; return what ``forward`` does.
+
+        Args:
+            batch: on the model's device.
+            device_type: the type of that device, such as ``cuda``.
+            amp: autocast the pipeline to bfloat16, and those losses that set ``autocasts``.
+
+        Raises:
+            ConfigError: a loss does not return a tensor.
+        """
+        pipeline: Any = self.pipeline
+        with torch.autocast(device_type, torch.bfloat16, enabled=amp):
+            outputs = pipeline(batch)
+            if adds_source_landmarks(pipeline, dict(self.losses.items())):
+                outputs = pipeline._with_source_landmarks(outputs, batch)
+        values = {}
+        for name, loss in self.losses.items():
+            autocasts = amp and getattr(loss, "autocasts", False)
+            with torch.autocast(device_type, torch.bfloat16, enabled=autocasts):
+                value = loss(outputs, batch)
+            if not isinstance(value, Tensor):
+                raise ConfigError(
+                    f"losses.{name} returns a {type(value).__name__}. Return one scalar "
+                    "tensor, and make each further term a loss of its own."
+                )
+            values[f"loss_{name}"] = value
+        render, target = outputs.render, batch.target
+        if render is not None and target is not None and render.shape == target.shape:
+            values["pixel_error"] = (render.detach().to(target) - target).abs().mean()
         for name, loss in self.losses.items():
             if (error := getattr(loss, "undivided", None)) is not None:
                 values[f"undivided_{name}"] = error
         return values
+
+    def compile_losses(self, *, cuda_graphs: bool, **options: Any) -> None:
+        """Let ``forward`` run the pipeline and the losses as one function of ``torch.compile``.
+
+        The batch transforms stay outside, since they draw their random numbers on the host.
+
+        Args:
+            cuda_graphs: replay the compiled forward and backward passes as CUDA graphs, which
+                spares the host the launch of each kernel.
+            options: further arguments of ``torch.compile``.
+        """
+        self.uses_cuda_graphs = cuda_graphs
+        mode = "reduce-overhead" if cuda_graphs else None
+        self._compiled_losses = torch.compile(self.compute_losses, mode=mode, **options)
 
     def train_step(self, data: Any, optim_wrapper: OptimWrapper) -> dict[str, Tensor]:
         """Forward, sum, backward, step, as in mmengine's distributed wrapper."""
@@ -237,7 +282,18 @@ def run_train_step(
             step_count.copy_(start)
         micro_batch = {key: value[index::count] for key, value in data.items()}
         logs.append(model.train_step(micro_batch, optim_wrapper=optim_wrapper))
-    return {key: sum(log[key] for log in logs) / len(logs) for key in logs[0]}
+        if index == 0 and count > 1 and unwrap_model(model).uses_cuda_graphs:
+            _copy_gradients(model)
+    if count == 1:
+        return dict(logs[0])
+    return {key: sum(log[key] for log in logs) / count for key in logs[0]}
+
+
+def _copy_gradients(model: nn.Module) -> None:
+    """Move the gradients out of a CUDA graph's memory, which the next micro-batch overwrites."""
+    for parameter in model.parameters():
+        if parameter.grad is not None:
+            parameter.grad = parameter.grad.clone()
 
 
 class FiniteCheck:

@@ -181,8 +181,8 @@ def _check_training(name: str | None) -> Outcome:
     difference = float((gradient - cpu_gradient).norm() / cpu_gradient.norm())
     agrees = loss_difference <= MAX_LOSS_DIFFERENCE and difference <= MAX_GRADIENT_DIFFERENCE
     return "ok" if agrees else "failed", (
-        f"{text}; it differs from the CPU's by {loss_difference:.3%} (allowed: "
-        f"{MAX_LOSS_DIFFERENCE:.1%}), its gradient by {difference:.2%} "
+        f"{text}; with --precision float32, it differs from the CPU's by {loss_difference:.3%} "
+        f"(allowed: {MAX_LOSS_DIFFERENCE:.1%}), its gradient by {difference:.2%} "
         f"({MAX_GRADIENT_DIFFERENCE:.0%})"
     )
 
@@ -197,6 +197,7 @@ def _take_step(device: str) -> tuple[float, Tensor]:
     from registry.data.loader import LazyDatasets, train_loader
     from registry.runtime.device import use_device
     from registry.runtime.modules import to_channels_last
+    from registry.runtime.precision import EXACT, use_precision
     from registry.training.optim.optimizer import build_optimizer
     from registry.training.step import TrainModule, build_optim_wrapper
 
@@ -204,8 +205,7 @@ def _take_step(device: str) -> tuple[float, Tensor]:
     settings, data = parse_section(cfg, "train"), parse_section(cfg, "data")
     batch = {"batch_size": settings.batch_size, "seed": settings.seed}
     # TF32, which recent GPUs use for convolutions, would change this gradient by an eighth
-    exact = torch.backends.cudnn.flags(torch.backends.cudnn.enabled, allow_tf32=False)
-    with use_device(device) as selected, exact, torch.random.fork_rng(devices=[]):
+    with use_device(device) as selected, use_precision(EXACT), torch.random.fork_rng(devices=[]):
         torch.default_generator.manual_seed(0)
         transforms = build(list(data.transforms), "data.transforms", "transforms")
         losses = build(cfg["losses"], "losses", "losses")

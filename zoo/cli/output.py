@@ -62,7 +62,8 @@ SHARED_ARGUMENTS: dict[str, dict[str, Any]] = {
     "--precision": {  # zoo.cli.app applies it
         "choices": ("auto", "float32", "int8", "bfloat16"),
         "metavar": "NAME",
-        "help": "of frozen networks; float32 is exact; default: the fastest, int8 or bfloat16",
+        "help": "of frozen networks; default: the fastest, int8 or bfloat16; float32 is exact, "
+        "and also turns off a GPU's TF32",
     },
     "--box": {
         "type": int,

@@ -26,12 +26,18 @@ def constant(values: Any, like: Tensor) -> Tensor:
         >>> constant((1, 0), torch.zeros(3))
         tensor([1., 0.])
     """
-    return upload(torch.tensor(values, dtype=like.dtype), like)
+    return _to_tensor(values, like.dtype, like.device)
 
 
 def indices(values: Sequence[Any], like: Tensor) -> Tensor:
     """Return integers as a tensor that indexes ``like``, on its device."""
-    return upload(torch.as_tensor(values, dtype=torch.long), like.device)
+    return _to_tensor(values, torch.long, like.device)
+
+
+def _to_tensor(values: Any, dtype: torch.dtype, device: torch.device) -> Tensor:
+    if torch.compiler.is_compiling():  # a constant of the graph; an upload would split a CUDA graph
+        return torch.as_tensor(values, dtype=dtype, device=device)
+    return upload(torch.as_tensor(values, dtype=dtype), device)
 
 
 class NonBlockingUploads(TorchFunctionMode):
