@@ -31,11 +31,25 @@ import torch
 torch.set_num_threads(1)
 cv2.setNumThreads(0)
 
+MAX_GPU_PROCESSES = 12  # each takes about 1 GB of the GPU's memory
+
 # neither the user's installed weights nor their lab's namespace; subprocesses inherit both
 ZOO_HOME = tempfile.TemporaryDirectory(prefix="keypoint-zoo-home-")
 os.environ["KEYPOINT_ZOO_HOME"] = ZOO_HOME.name
 os.environ["KEYPOINT_ZOO_NAMESPACE"] = ""
 os.environ["KEYPOINT_ZOO_FEATURE_CACHE"] = str(Path(ZOO_HOME.name, ".features"))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_cmdline_main(config):
+    """Make `pytest -m gpu` quick: collect only its folder, and compile on many cores at once."""
+    if config.option.markexpr == "gpu" and not hasattr(config, "workerinput"):
+        if config.args_source != pytest.Config.ArgsSource.ARGS:
+            config.args[:] = [str(Path(__file__).with_name("gpu"))]
+        config.option.dist = "worksteal"
+        config.option.maxprocesses = MAX_GPU_PROCESSES
+        config.pluginmanager.register(import_module("tests.support.results_file").ResultsFile())
+    return (yield)
 
 
 @pytest.hookimpl(wrapper=True)

@@ -18,6 +18,11 @@ with it, and with --peer another program.
 train, fit, predict and evaluate with their defaults, as commands and from
 Python, on a short clip and on one of ten times its length.
 
+`gpu` is not part of `all` either, and takes a few minutes. It times a training
+step of three papers' configs by default, with --amp, and with train.compile as
+well; and then predict and animate. It prints each result at once, and also
+updates the file of --json.
+
 `serve CONFIG` trains a config step by step on request, so that
 another program can be timed alternately with it. It reads the lines info, time
 N, flops, peak, quit; and answers each with a line of JSON.
@@ -29,9 +34,10 @@ import argparse
 import json
 import math
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import asdict
 from functools import partial
+from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -87,7 +93,7 @@ COLUMNS: dict[str, Sequence[tuple[str, str, float, str]]] = {
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    suites = ("all", "ops", "train", "infer", "zoo", "data", "commands", "jobs", "serve")
+    suites = ("all", "ops", "train", "infer", "zoo", "data", "commands", "jobs", "gpu", "serve")
     parser.add_argument(
         "suite", nargs="?", choices=suites, default="all", help="what to measure (default: all)"
     )
@@ -103,7 +109,10 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "--threads", type=int, metavar="N", help="CPU threads; default: torch's choice"
     )
     parser.add_argument(
-        "--batch", type=int, metavar="B", help="batch size; default: 4 to train, 8 to infer"
+        "--batch",
+        type=int,
+        metavar="B",
+        help="batch size; default: 4 to train, 8 to infer; for gpu: that of each paper's authors",
     )
     parser.add_argument(
         "--dtype",
@@ -160,12 +169,19 @@ def run(
     individuals: int | None = None,
     only_model: bool = False,
     peer: Sequence[str] | None = None,
+    report: Callable[[Any, str], None] = lambda document, line: None,
 ) -> CommandResult:
-    """Run the command."""
+    """Run the command; `gpu` calls ``report`` with all results so far, and a line on the last."""
     if any(count is not None and count < 1 for count in (rounds, threads, batch)):
         raise ValueError("--rounds, --threads and --batch must be at least 1.")
-    if (suite == "serve") is (config is None) or (cfg_options and config is None):
-        raise UsageError("CONFIG and --cfg-options belong to `benchmark.py serve CONFIG`.")
+    takes_options = suite in ("serve", "gpu")
+    if (suite == "serve") is (config is None) or (cfg_options and not takes_options):
+        raise UsageError(
+            "CONFIG and --cfg-options belong to `benchmark.py serve CONFIG`; gpu takes only the "
+            "options."
+        )
+    if suite == "gpu" and (dtype or compile):
+        raise UsageError("`benchmark.py gpu` times every mode. Leave out --dtype and --compile.")
     progress = partial(notice, passing=True)
     if suite in ("commands", "jobs") and (device or batch or dtype or compile):
         raise UsageError(
@@ -208,11 +224,36 @@ def run(
                 sys.stdout.write(json.dumps(reply) + "\n")
                 sys.stdout.flush()
         return CommandResult(None, [])
+    if suite == "gpu":
+        with use_threads(threads), use_device(device or "cuda") as selected:
+            return _measure_gpu(str(selected), rounds or 7, batch, cfg_options, report)
     from tools.benchmarks.timing import Setup
 
     with use_threads(threads), use_device(device) as selected:
         amp = dtype == "bfloat16" if dtype else fast_bfloat16(selected.type)
         return _measure(suite, rounds or 7, Setup(selected.type, batch, amp, compile))
+
+
+def _measure_gpu(
+    device: str,
+    rounds: int,
+    batch: int | None,
+    cfg_options: Sequence[str],
+    report: Callable[[Any, str], None],
+) -> CommandResult:
+    import torch
+
+    from registry.config.options import parse_options
+    from tools.benchmarks import gpu
+
+    options = ({"train.batch_size": batch} if batch else {}) | parse_options(cfg_options)
+    name = torch.cuda.get_device_name() if device.startswith("cuda") else device
+    document: dict[str, Any] = {"device": name, "torch": torch.__version__, "results": []}
+    report(document, f"torch {torch.__version__}, {name}, {rounds} rounds")
+    for result in chain(gpu.measure_steps(device, rounds, options), gpu.measure_inference(device)):
+        document["results"].append(result)
+        report(document, gpu.describe_result(result))
+    return CommandResult(document, [])
 
 
 def _measure(suite: str, rounds: int, setup: Setup) -> CommandResult:
@@ -272,6 +313,20 @@ def _format_tables(document: dict[str, Any]) -> list[str]:
     return lines
 
 
+def _report(json_file: str | bool | None, document: Any, line: str) -> None:
+    """Show and save an intermediate result, which thus outlasts a job that is killed."""
+    notice("", passing=True)  # clear the progress line
+    print(line, file=sys.stderr if json_file is True else sys.stdout, flush=True)
+    _save(json_file, document)
+
+
+def _save(json_file: str | bool | None, document: Any) -> None:
+    if isinstance(json_file, str):
+        from registry.io.atomic import write_json
+
+        write_json(Path(json_file), to_json(document))
+
+
 def main(argv: Sequence[str] | None = None) -> int:
     """Measure what the arguments ask for, print it, and return the exit status."""
     parser = Parser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -279,15 +334,12 @@ def main(argv: Sequence[str] | None = None) -> int:
     try:
         options = vars(parser.parse_intermixed_args(argv))
         json_file = options.pop("json")
-        document, lines, _ = run(**options)
+        document, lines, _ = run(**options, report=partial(_report, json_file))
         notice("", passing=True)  # clear the progress line
         if json_file is True:
             lines = [json.dumps(to_json(document), indent=2)]
         print(*lines, sep="\n", end="\n" if lines else "")
-        if isinstance(json_file, str):
-            from registry.io.atomic import write_json
-
-            write_json(Path(json_file), to_json(document))
+        _save(json_file, document)
     except (ZooError, OSError, ValueError) as error:
         notice(f"error: {error}")
         return USAGE

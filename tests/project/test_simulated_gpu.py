@@ -588,6 +588,21 @@ def test_annotate_suggests_points(gpus, tmp_path):
     assert (len(answer["points"]), answer["note"]) == (len(NAMES), "")
 
 
+def run_gpu_check(patch, folder):
+    patch.chdir(folder)
+    return int(pytest.main([str(ROOT / "tests/gpu"), "-m", "gpu", "-n0", "--assert=plain"]))
+
+
+@pytest.mark.exhaustive
+def test_the_check_for_real_gpus_passes(gpus, tmp_path):
+    assert gpus.run(run_gpu_check, tmp_path).result == 0
+    lines = (tmp_path / "work_dirs/gpu_check.jsonl").read_text().splitlines()
+    results = [json.loads(line) for line in lines]
+    skipped = [each["reason"] for each in results if each["outcome"] != "passed"]
+    assert len(skipped) < len(results) / 2
+    assert all("neither Triton nor NCCL" in reason for reason in skipped)
+
+
 # The simulation notices mistakes
 
 

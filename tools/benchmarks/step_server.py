@@ -14,6 +14,7 @@ from registry.data.loader import LazyDatasets, train_loader
 from registry.runtime.allocator import keep_freed_memory, peak_memory
 from registry.runtime.device import fast_bfloat16, select_device, synchronize
 from registry.runtime.modules import to_channels_last
+from registry.runtime.process_state import use_cudnn_benchmark
 from registry.training.memory.activation_checkpoint import enable_checkpointing
 from registry.training.optim.optimizer import build_optimizer, get_optimizer_config
 from registry.training.step import (
@@ -31,9 +32,12 @@ class StepServer:
 
     Args:
         cfg: resolved config, not of a forecast.
+        batches: collated batches to train on; None for those of the config's data.
     """
 
-    def __init__(self, cfg: Mapping[str, Any]) -> None:
+    def __init__(
+        self, cfg: Mapping[str, Any], batches: Iterable[Mapping[str, Any]] | None = None
+    ) -> None:
         settings, data = parse_section(cfg, "train"), parse_section(cfg, "data")
         self.settings = settings
         transforms = build(list(data.transforms), "data.transforms", "transforms")
@@ -43,6 +47,8 @@ class StepServer:
         to_channels_last(self.module.to(self.device)).train()
         if settings.checkpointing:
             enable_checkpointing(self.module.pipeline)
+        if settings.compile:
+            self.module.compile_losses(cuda_graphs=self.device == "cuda")
         optimizer = build_optimizer(
             self.module, settings, runner_settings(cfg).get("optim_wrapper")
         )
@@ -51,11 +57,12 @@ class StepServer:
         )
         self.finite_check = defer_finite_check(self.module, self.optim_wrapper)
         self.finite_check.deferred = not get_optimizer_config(cfg)  # as in the training loop
-        batch = {"batch_size": settings.batch_size, "seed": settings.seed}
-        loader = train_loader(
-            LazyDatasets(data), iterations=MAX_ITERATIONS, **batch, rank=0, ranks=1
-        )
-        self.batches = iter(loader)
+        if batches is None:
+            batch = {"batch_size": settings.batch_size, "seed": settings.seed}
+            batches = train_loader(
+                LazyDatasets(data), iterations=MAX_ITERATIONS, **batch, rank=0, ranks=1
+            )
+        self.batches = iter(batches)
         keep_freed_memory(not settings.checkpointing)
         self._idle_memory = self._peak_memory()
 
@@ -77,12 +84,29 @@ class StepServer:
         for _ in range(int(count)):
             data = next(self.batches)
             wall_start, cpu_start = time.perf_counter(), time.process_time()
-            run_train_step(self.module, data, self.optim_wrapper)
+            self._step(data)
             synchronize(self.device)
             wall_seconds.append(time.perf_counter() - wall_start)
             cpu_seconds.append(time.process_time() - cpu_start)
             self.finite_check.read()
         return {"seconds": wall_seconds, "processor_seconds": cpu_seconds}
+
+    def run(self, count: int) -> float:
+        """Run ``count`` steps; return their wall seconds, including data loading.
+
+        As in training, the host does not wait for the device between the steps.
+        """
+        start = time.perf_counter()
+        for _ in range(count):
+            self._step(next(self.batches))
+        synchronize(self.device)
+        seconds = time.perf_counter() - start
+        self.finite_check.read()
+        return seconds
+
+    def _step(self, data: Mapping[str, Any]) -> None:
+        with use_cudnn_benchmark(self.settings.cudnn_benchmark):
+            run_train_step(self.module, data, self.optim_wrapper)
 
     def flops(self) -> dict[str, int]:
         """Run one step; return its FLOPs in convolutions and matrix products."""
