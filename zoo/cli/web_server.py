@@ -11,6 +11,7 @@ import os
 import re
 import secrets
 import tempfile
+import threading
 import webbrowser
 from collections.abc import Callable
 from http import HTTPStatus
@@ -55,7 +56,9 @@ class PageServer(ThreadingHTTPServer):
         ) as file:
             self.launch_file = Path(file.name)
             file.write(f'<meta http-equiv="refresh" content="0; url={self.address}">')
-        webbrowser.open(self.launch_file.as_uri())
+        # With a browser in the terminal, such as lynx, this call lasts until the user quits it.
+        uri = self.launch_file.as_uri()
+        threading.Thread(target=webbrowser.open, args=(uri,), daemon=True).start()
 
     def remove_launch_file(self) -> None:
         """Delete the file of `open_browser`, if there is one."""

@@ -3,7 +3,9 @@
 import json
 import os
 import stat
+import sys
 import threading
+import webbrowser
 from http.client import HTTPConnection
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -50,13 +52,14 @@ def test_a_request_without_the_secret_reaches_nothing(page):
         server.shutdown()
 
 
+@pytest.mark.slow
 def test_the_secret_is_in_no_command_line(page, tmp_path, monkeypatch, capsys):
     server, opened = create_server(page, print), []
 
     def open_browser(url):
         file = Path(url2pathname(urlsplit(url).path))
         opened.append((url, file.read_text(), stat.S_IMODE(file.stat().st_mode)))
-        raise KeyboardInterrupt
+        server.shutdown()
 
     monkeypatch.setattr(Path, "home", lambda: tmp_path)
     monkeypatch.setattr("webbrowser.open", open_browser)
@@ -67,3 +70,26 @@ def test_the_secret_is_in_no_command_line(page, tmp_path, monkeypatch, capsys):
     assert server.address in capsys.readouterr().err
     assert mode == 0o600 or os.name == "nt"
     assert not list(tmp_path.glob("keypoint-zoo-*"))
+
+
+TEXT_BROWSER = """
+import re, sys
+from urllib.request import ProxyHandler, build_opener
+read = lambda url: build_opener(ProxyHandler({})).open(url, timeout=10).read().decode()
+print(read(re.search('url=(.*)"', read(sys.argv[1]))[1]))
+"""
+
+
+@pytest.mark.slow
+def test_a_browser_that_python_waits_for_gets_the_page(page, tmp_path, monkeypatch, capfd):
+    server = create_server(page, print)
+    browser = webbrowser.GenericBrowser([sys.executable, "-c", TEXT_BROWSER, "%s"])  # as for lynx
+
+    def browse_and_stop(url):
+        browser.open(url)
+        threading.Thread(target=server.shutdown, daemon=True).start()
+
+    monkeypatch.setattr(Path, "home", lambda: tmp_path)
+    monkeypatch.setattr("webbrowser.open", browse_and_stop)
+    run_server(server, browser=True)
+    assert capfd.readouterr().out.strip() == "<title>Mine</title>"
