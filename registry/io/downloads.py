@@ -1,5 +1,6 @@
 """Downloads of pretrained weights that fail soon, and clearly, when the host is unreachable."""
 
+import tempfile
 import textwrap
 import threading
 from collections.abc import Callable
@@ -15,6 +16,7 @@ from torch import Tensor
 from registry.errors import MissingWeightsError, format_error
 from registry.io.external_weights import read_weights
 from registry.io.hub_models import download_command
+from registry.io.locks import exclusive_lock
 from registry.legacy_weights import is_legacy_file
 from registry.runtime.progress import write_line
 
@@ -102,6 +104,8 @@ def hub_file(repo_id: str, revision: str | None, filename: str) -> Path:
 def torchvision_state_dict(weights: Any, name: str, argument: str = "weights") -> dict[str, Tensor]:
     """Return pretrained weights of torchvision, from its cache or by downloading them once.
 
+    Of several processes that share the cache, one downloads while the others wait.
+
     Args:
         weights: a member of one of torchvision's weight enums.
         name: of the network, for error messages.
@@ -111,22 +115,15 @@ def torchvision_state_dict(weights: Any, name: str, argument: str = "weights") -
         MissingWeightsError: the download fails or stalls, or the cached file is damaged.
     """
     file = Path(torch.hub.get_dir(), "checkpoints", weights.url.rpartition("/")[2])
-
-    def partial_files() -> list[Path]:
-        return list(file.parent.glob(f"{file.name}.*.partial"))
-
-    def progress() -> object:
-        with suppress(FileNotFoundError):  # renamed meanwhile
-            if not file.is_file():
-                return sum(each.stat().st_size for each in partial_files())
-        return object()  # downloaded: reading the file may take any time
-
     try:
-        return dict(
-            call_with_timeout(
-                lambda: weights.get_state_dict(progress=True, check_hash=True), progress
-            )
-        )
+        if not file.is_file():  # a cache that has the file may be read-only
+            lock_file = file.with_name(f".{file.name}.claim")
+            if lock_file.exists():
+                write_line(f"waiting for another process that downloads the {name} weights")
+            with exclusive_lock(lock_file):
+                if not file.is_file():
+                    return _download_state_dict(weights, file)
+        return dict(weights.get_state_dict(progress=True, check_hash=True))
     except MemoryError:
         raise
     except Exception as error:  # of urllib, of the hash check, or of reading the file
@@ -139,14 +136,35 @@ def torchvision_state_dict(weights: Any, name: str, argument: str = "weights") -
                 "Delete that file to download it again, or pass the path of another copy as "
                 f"{argument}=."
             ) from error
-        if isinstance(error, TimeoutError):
-            for unfinished in partial_files():
-                with suppress(OSError):
-                    unfinished.unlink()
         raise MissingWeightsError(
             f"cannot download {name} weights from {weights.url}: {error}. Download that file "
             f"elsewhere and pass its path as {argument}=."
         ) from error
+
+
+def _download_state_dict(weights: Any, file: Path) -> dict[str, Tensor]:
+    """Download torchvision's weights to ``file``, and return them.
+
+    torch names its partial file at random. In a folder of its own, that can be watched and removed
+    without touching the download of a program that does not take our lock.
+    """
+    with tempfile.TemporaryDirectory(
+        ".partial", f"{file.name}.", file.parent, ignore_cleanup_errors=True
+    ) as folder:
+        complete = Path(folder, file.name)
+
+        def progress() -> object:
+            with suppress(FileNotFoundError):  # renamed meanwhile
+                if not complete.is_file():
+                    return sum(each.stat().st_size for each in Path(folder).iterdir())
+            return object()  # downloaded: reading the file may take any time
+
+        fetch = partial(weights.get_state_dict, model_dir=folder, progress=True, check_hash=True)
+        try:
+            return dict(call_with_timeout(fetch, progress))
+        finally:
+            if complete.is_file():  # it has passed the hash check, even if torch cannot read it
+                complete.replace(file)
 
 
 def local_state_dict(path: str | Path, name: str, argument: str = "weights") -> dict[str, Tensor]:
