@@ -313,7 +313,7 @@ class LazyDatasets:
 
 
 class Loader(DataLoader[dict[str, Any]]):
-    """A DataLoader whose processes never run this process's handlers of Ctrl-C and SIGTERM."""
+    """A DataLoader whose processes never run this process's handlers of the signals to stop."""
 
     def __iter__(self) -> Any:
         """Start the loader processes; they inherit the mask that blocks these signals."""
@@ -322,7 +322,8 @@ class Loader(DataLoader[dict[str, Any]]):
             self.multiprocessing_context = "fork" if sys.platform == "linux" else "spawn"
         if not hasattr(signal, "pthread_sigmask"):  # Windows
             return super().__iter__()
-        previous_mask = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT, signal.SIGTERM])
+        stop_signals = [signal.SIGINT, signal.SIGTERM, signal.SIGUSR1]
+        previous_mask = signal.pthread_sigmask(signal.SIG_BLOCK, stop_signals)
         try:
             return super().__iter__()
         finally:

@@ -1,12 +1,13 @@
 """Join the process group of torchrun, Slurm or MPI."""
 
+import json
 import os
 import platform
 import re
-import subprocess
 import time
+import uuid
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import timedelta
 from typing import Any
 
@@ -17,8 +18,8 @@ from torch.distributed.rendezvous import rendezvous
 
 from registry.errors import ConfigError, RunError
 from registry.runtime import network, progress
-from registry.runtime.device import check_gpu, select_device
-from registry.runtime.heartbeat import INTERFACE_ADVICE, Heartbeat, shorten_error
+from registry.runtime.device import check_gpu, select_device, synchronize
+from registry.runtime.heartbeat import Heartbeat, shorten_error
 from registry.wording import format_count
 
 RENDEZVOUS_TIMEOUT = timedelta(minutes=10)  # until all processes have started
@@ -27,8 +28,18 @@ RENDEZVOUS_TIMEOUT = timedelta(minutes=10)  # until all processes have started
 COLLECTIVE_TIMEOUT = timedelta(days=30)
 POLL_SECONDS = 0.02  # unlike the store's own waiting, polling lets signals through
 SLURM_PORTS = range(10_000, 29_500)  # below torch's default, and those that the system hands out
+GLOO_ADVICE = (
+    "Set GLOO_SOCKET_IFNAME on each node to the network interface that leads to the others, such "
+    "as eth0, and let the firewall pass all ports between them."
+)
+NCCL_ADVICE = (
+    "NCCL_DEBUG=INFO shows whether the GPUs are the cause. On several nodes, set "
+    "NCCL_SOCKET_IFNAME and GLOO_SOCKET_IFNAME to the network interface that leads to the others, "
+    "and let the firewall pass all ports between them."
+)
 
 
+_store: Any = None  # holds the keys of this attempt; None if the process group is not ours
 _heartbeat: Heartbeat | None = None
 _independent_heartbeat: Heartbeat | None = None  # of processes that only leave together
 
@@ -92,7 +103,8 @@ def init_independent_ranks(launcher: str) -> tuple[int, int]:
     has_store = is_torchrun and os.environ.get("TORCHELASTIC_USE_AGENT_STORE") == "True"
     if has_store and int(os.environ.get("GROUP_WORLD_SIZE", "1")) > 1 and _heartbeat is None:
         global _independent_heartbeat
-        _independent_heartbeat = Heartbeat(*rank_info)
+        # One prefix serves all attempts, since each process replaces its status here.
+        _independent_heartbeat = Heartbeat(*rank_info, "keypoint-zoo/independent")
         _independent_heartbeat.end()
     return rank_info
 
@@ -115,7 +127,7 @@ def leave_together() -> Iterator[None]:
     _heartbeat.set_stage(_heartbeat.position[0], "scoring")
     try:
         yield
-        dist.all_reduce(torch.zeros(1))  # a barrier on the CPU, which notices a lost process
+        cpu_barrier()
     except Exception as error:
         failure = _heartbeat.diagnose(error)
         _heartbeat.end(error)
@@ -126,38 +138,109 @@ def leave_together() -> Iterator[None]:
         _heartbeat.end()
 
 
-def init_distributed(launcher: str) -> None:
-    """Join a launcher's process group: NCCL with GPUs, otherwise gloo."""
-    if dist.is_initialized() or get_rank_info(launcher) is None:
+def cpu_barrier() -> None:
+    """Wait for all processes, and notice a lost one; ``dist.barrier`` may wait on the GPUs."""
+    dist.all_reduce(torch.zeros(1))
+
+
+@contextmanager
+def timed_collectives() -> Iterator[None]:
+    """Limit the time of collectives on GPUs outside a training step; all must enter this block.
+
+    The time counts from when the last process has entered until the GPU has finished.
+    """
+    if _heartbeat is None:
+        yield
         return
+    cpu_barrier()
+    with _heartbeat.waiting_for_gpu():
+        yield
+        synchronize(str(select_device()))
+
+
+def init_distributed(launcher: str, *, for_training: bool = True) -> None:
+    """Join a launcher's process group, unless the program has made its own.
+
+    Args:
+        launcher: see `get_rank_info`.
+        for_training: on CUDA, exchange tensors with NCCL. Otherwise the group has only gloo, and
+            processes may share a GPU. A later training replaces that group.
+
+    Raises:
+        ConfigError: as for `get_rank_info`; the first node is unknown; or processes would train on
+            the same GPU, which all of them then report.
+        RunError: the processes cannot connect within ``RENDEZVOUS_TIMEOUT``.
+    """
+    global _store, _heartbeat
+    if dist.is_initialized():
+        if _store is not None and for_training and select_device().type == "cuda":
+            _add_nccl(_store)
+        return
+    if (rank_info := get_rank_info(launcher)) is None:
+        return
+    rank, world_size = rank_info
     if select_device().type == "mps":
         raise ConfigError("--device mps supports one process. Omit the launcher, or use the CPU.")
-    if launcher == "slurm" and "MASTER_ADDR" not in os.environ:
-        command = ["scontrol", "show", "hostnames", os.environ["SLURM_NODELIST"]]
-        nodes = subprocess.run(command, capture_output=True, text=True)
-        os.environ["MASTER_ADDR"] = nodes.stdout.split()[0]
-    if launcher == "mpi" and "MASTER_ADDR" not in os.environ:
-        local_size = os.environ.get("OMPI_COMM_WORLD_LOCAL_SIZE")
-        if local_size != os.environ["WORLD_SIZE"]:
-            raise ConfigError("--launcher mpi on several nodes: set MASTER_ADDR to the first node.")
-    os.environ.setdefault("MASTER_ADDR", platform.node())
+    if "MASTER_ADDR" not in os.environ:
+        os.environ["MASTER_ADDR"] = _find_first_node(launcher, world_size)
     os.environ.setdefault("MASTER_PORT", str(default_port(launcher)))
-    _connect(*_meet(launcher))
+    store, attempt = _meet(launcher, rank, world_size)
+    use_nccl = for_training and select_device().type == "cuda"
+    if use_nccl:
+        _check_one_gpu_each(store, rank, world_size)
+    if world_size > 1:
+        _heartbeat = Heartbeat(rank, world_size, attempt)
+    _connect(store, rank, world_size, use_nccl)
+    _store = store
 
 
-def _meet(launcher: str) -> tuple[Any, int, int]:
-    """Wait for all processes, and choose gloo's interface; return store, rank and world size."""
+def _add_nccl(store: Any) -> None:
+    """Replace a group that has only gloo, as after ``zoo.evaluate``, by one for training."""
+    if "nccl" in dist.get_backend():
+        return
+    get_rank_info("pytorch")  # the earlier work may have selected no GPU
+    rank, world_size = dist.get_rank(), dist.get_world_size()
+    cpu_barrier()  # the first process may take any time to finish that work
+    _check_one_gpu_each(store, rank, world_size)
+    dist.destroy_process_group()
+    _connect(store, rank, world_size, use_nccl=True)
+
+
+def _find_first_node(launcher: str, world_size: int) -> str:
+    """Return the host of the first process; raise ConfigError if the launcher does not tell."""
+    if launcher == "slurm" and world_size > 1:
+        # A step may run on only some of the job's nodes, which SLURM_NODELIST has.
+        if not (nodes := os.environ.get("SLURM_STEP_NODELIST")):
+            raise ConfigError(
+                "--launcher slurm: SLURM_STEP_NODELIST is not set. Start the command with srun, or "
+                "set MASTER_ADDR to the node of the first task."
+            )
+        # gpu[07-09,12],cpu1 gives gpu07. scontrol could say so too, but containers lack it.
+        return re.sub(r"\[(\w+)[^\]]*\]", r"\1", nodes).partition(",")[0]
+    if launcher == "mpi" and os.environ.get("OMPI_COMM_WORLD_LOCAL_SIZE") != str(world_size):
+        raise ConfigError("--launcher mpi on several nodes: set MASTER_ADDR to the first node.")
+    return platform.node()
+
+
+def _meet(launcher: str, rank: int, world_size: int) -> tuple[Any, str]:
+    """Wait for all processes, and choose gloo's interface.
+
+    Returns:
+        The store of this attempt, and the prefix that it gives its keys.
+    """
     host = os.environ["MASTER_ADDR"]
     deadline = time.monotonic() + RENDEZVOUS_TIMEOUT.total_seconds()
     try:
         port = int(os.environ["MASTER_PORT"])
-        if int(os.environ["RANK"]):  # torch's client would try for longer than its timeout
+        if rank:  # torch's client would try for longer than its timeout
             network.wait_for_server(host, port, deadline)
-        store, rank, world_size = next(rendezvous("env://", timeout=RENDEZVOUS_TIMEOUT))
+        shared_store, _, _ = next(rendezvous("env://", timeout=RENDEZVOUS_TIMEOUT))
         if launcher == "slurm":
-            _check_same_job(store, rank)
+            _check_same_job(shared_store, rank)
+        attempt = _agree_on_attempt(shared_store, rank, world_size, deadline)
+        store = PrefixStore(attempt, shared_store)
         address = network.source_address(host, port)
-        addresses = _exchange_addresses(store, address, rank, world_size, deadline)
+        addresses = _exchange(store, "address", address, rank, world_size)
     except RunError:
         raise
     except (RuntimeError, ValueError, OSError) as error:
@@ -171,75 +254,106 @@ def _meet(launcher: str) -> tuple[Any, int, int]:
     # gloo would listen at the address of the host's own name, which is often a loopback address
     if interface := network.choose_interface(addresses, rank, port):
         os.environ.setdefault("GLOO_SOCKET_IFNAME", interface)
-    return store, rank, world_size
+    return store, attempt
 
 
-def _exchange_addresses(
-    store: Any, address: str, rank: int, world_size: int, deadline: float
-) -> list[str]:
-    """Return the address of every process; raise TimeoutError if one has not come in time."""
-    keys = [f"keypoint-zoo/address/{peer}" for peer in range(world_size)]
-    store.set(keys[rank], address)
+def _agree_on_attempt(store: Any, rank: int, world_size: int, deadline: float) -> str:
+    """Return a prefix for keys that is the same in all processes, and that no earlier attempt had.
+
+    torchrun keeps its store when it restarts the processes, and each node counts the restarts on
+    its own. So each process asks under a random key, at which the first one answers with its own.
+    What a dead process has asked is answered too, but never confirmed.
+
+    Raises:
+        TimeoutError: a process has not come by ``deadline``, a time of ``time.monotonic``.
+    """
+    own = f"keypoint-zoo/{uuid.uuid4().hex}"
+    if rank:
+        store.set(f"keypoint-zoo/question/{rank}", own)
+        while not store.check([own]):
+            _sleep_or_give_up(deadline, 0, world_size)
+        attempt = str(store.get(own).decode())
+        store.set(f"{attempt}/confirmed/{rank}", "")
+        return attempt
+    missing = list(range(1, world_size))
+    while missing := [peer for peer in missing if not store.check([f"{own}/confirmed/{peer}"])]:
+        for peer in missing:
+            if store.check([question := f"keypoint-zoo/question/{peer}"]):
+                store.set(store.get(question).decode(), own)
+        _sleep_or_give_up(deadline, missing[0], world_size)
+    return own
+
+
+def _exchange(store: Any, name: str, value: str, rank: int, world_size: int) -> list[str]:
+    """Return the value of every process; raise TimeoutError if one has not come in time."""
+    deadline = time.monotonic() + RENDEZVOUS_TIMEOUT.total_seconds()
+    keys = [f"{name}/{peer}" for peer in range(world_size)]
+    store.set(keys[rank], value)
     for peer, key in enumerate(keys):
         while not store.check([key]):
-            if time.monotonic() > deadline:
-                raise TimeoutError(f"process {peer} of {world_size} is missing")
-            time.sleep(POLL_SECONDS)
+            _sleep_or_give_up(deadline, peer, world_size)
     return [store.get(key).decode() for key in keys]
 
 
-def _connect(store: Any, rank: int, world_size: int) -> None:
-    """Make the process group. The heartbeat limits the time, as the group's own is endless."""
-    global _heartbeat
-    if world_size > 1:
-        _heartbeat = Heartbeat(rank, world_size)
-        _heartbeat.timeout = RENDEZVOUS_TIMEOUT.total_seconds()
-        _heartbeat.resume_hint = lambda: INTERFACE_ADVICE
-    try:
-        dist.init_process_group(
-            "cpu:gloo,cuda:nccl" if select_device().type == "cuda" else "gloo",
-            store=PrefixStore("process_group", store),
-            rank=rank,
-            world_size=world_size,
-            timeout=COLLECTIVE_TIMEOUT,
-        )
-    except RuntimeError as error:
-        if _heartbeat is not None:
-            _heartbeat.end(error)
-        raise RunError(
-            f"process {rank} of {world_size} cannot connect to the others "
-            f"({shorten_error(error)}). {INTERFACE_ADVICE}"
-        ) from error
-    if _heartbeat is not None:
-        _heartbeat.set_stage(0, "preparing")
-        _heartbeat.resume_hint = str
+def _sleep_or_give_up(deadline: float, peer: int, world_size: int) -> None:
+    if time.monotonic() > deadline:
+        raise TimeoutError(f"process {peer} of {world_size} is missing")
+    time.sleep(POLL_SECONDS)
 
 
-def check_one_gpu_each() -> None:
-    """Check that no two processes would train on one GPU, which NCCL refuses. All must call this.
+def _check_one_gpu_each(store: Any, rank: int, world_size: int) -> None:
+    """Raise ConfigError in all processes if two have the same GPU, which NCCL would refuse.
 
     Numbers would not tell: Slurm may show each process another GPU as its first.
-
-    Raises:
-        ConfigError: in all processes, if some share a GPU.
     """
-    if not dist.is_initialized() or "nccl" not in dist.get_backend():
-        return
-    if dist.get_world_size() == 1 or select_device().type != "cuda":
-        return
-    own = torch.cuda.get_device_properties(torch.cuda.current_device()).uuid
-    gpus: list[Any] = [None] * dist.get_world_size()
-    dist.all_gather_object(gpus, (platform.node(), str(own)))
+    properties = torch.cuda.get_device_properties(torch.cuda.current_device())
+    own = json.dumps([platform.node(), str(properties.uuid)])
+    try:
+        gpus = [tuple(json.loads(gpu)) for gpu in _exchange(store, "gpu", own, rank, world_size)]
+    except (RuntimeError, TimeoutError) as error:
+        raise RunError(f"another process ended early ({shorten_error(error)}).") from error
     if len(set(gpus)) == len(gpus):
         return
+    with suppress(RuntimeError, TimeoutError):  # the store may end with the first process
+        _exchange(store, "refused", "", rank, world_size)
     node, _ = next(gpu for gpu in gpus if gpus.count(gpu) > 1)
-    on_node = [uuid for name, uuid in gpus if name == node]
+    on_node = [gpu for name, gpu in gpus if name == node]
     count = len(set(on_node))
     raise ConfigError(
         f"{len(on_node)} processes on {node} share {format_count(count, 'GPU')}, but training "
         f"needs one for each. Start {count} there, as with torchrun --nproc_per_node={count}, or "
         "check CUDA_VISIBLE_DEVICES."
     )
+
+
+def _connect(store: Any, rank: int, world_size: int, use_nccl: bool) -> None:
+    """Make the process group. The heartbeat limits the time, as the group's own is endless."""
+    backend = "cpu:gloo,cuda:nccl" if use_nccl else "gloo"
+    advice = NCCL_ADVICE if use_nccl else GLOO_ADVICE
+    if _heartbeat is not None:
+        _heartbeat.timeout = RENDEZVOUS_TIMEOUT.total_seconds()
+        _heartbeat.resume_hint = lambda: advice
+        _heartbeat.set_stage(0, "connecting")
+    try:
+        dist.init_process_group(
+            backend,
+            store=PrefixStore(backend, store),
+            rank=rank,
+            world_size=world_size,
+            timeout=COLLECTIVE_TIMEOUT,
+            # NCCL connects now, on this GPU; torch would take the one that LOCAL_RANK suggests
+            device_id=torch.device("cuda", torch.cuda.current_device()) if use_nccl else None,
+        )
+    except RuntimeError as error:
+        if _heartbeat is not None:
+            _heartbeat.end(error)
+        raise RunError(
+            f"process {rank} of {world_size} cannot connect to the others "
+            f"({shorten_error(error)}). {advice}"
+        ) from error
+    if _heartbeat is not None:
+        _heartbeat.set_stage(0, "preparing")
+        _heartbeat.resume_hint = str
 
 
 def default_port(launcher: str) -> int:

@@ -8,10 +8,11 @@ import re
 import sys
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import timedelta
 from typing import NamedTuple
 
+import torch
 from torch import distributed as dist
 
 from registry.errors import RunError
@@ -20,10 +21,6 @@ HEARTBEAT_INTERVAL_S = 1.0
 GRACE_PERIOD_S = 5.0  # how long to wait for heartbeats after a connection error
 CONNECTION_ERROR = re.compile(
     "gloo|nccl|connection|broken pipe|socket|store|timed out|peer", re.IGNORECASE
-)
-INTERFACE_ADVICE = (
-    "Set GLOO_SOCKET_IFNAME on each node to the network interface that leads to the others, such "
-    "as eth0, and let the firewall pass all ports between them."
 )
 # what a process does before, in and after an iteration, in this order
 STAGES = (
@@ -38,6 +35,7 @@ STAGES = (
     "scoring",
     "leaving",
 )
+FIRST_PROCESS_STAGES = ("hooks", "checkpoint")  # which may take that process any time
 
 
 class _Status(NamedTuple):
@@ -48,6 +46,7 @@ class _Status(NamedTuple):
     stage: int = 0  # index into STAGES
     finished: bool = False
     failure: str = ""
+    waits_for_gpu: bool = False
 
     @property
     def position(self) -> tuple[int, int]:
@@ -71,6 +70,13 @@ class Heartbeat(threading.Thread):
     process to prepare and score. A process that cannot raise an error, because it waits for the
     failed one, prints one line and exits with status 1.
 
+    Waiting for the GPU is timed in every stage. A collective on a GPU returns at once, so if it
+    hangs, the host stops only where it next reads a result, such as in a hook that logs.
+
+    Args:
+        rank, world_size: of this process.
+        prefix: of the keys in the store; the same in all processes.
+
     Attributes:
         timeout: seconds; ``train.timeout``.
         resume_hint: returns the end of that line, such as which checkpoint is the last.
@@ -79,7 +85,7 @@ class Heartbeat(threading.Thread):
 
     _has_left = False
 
-    def __init__(self, rank: int, world_size: int) -> None:
+    def __init__(self, rank: int, world_size: int, prefix: str) -> None:
         super().__init__(name="heartbeat", daemon=True)
         self.rank, self.world_size = rank, world_size
         self.timeout = 600.0
@@ -88,8 +94,9 @@ class Heartbeat(threading.Thread):
         self.position = (0, 0)  # iteration, index of the stage
         self.finished = False
         self.beats = 0
-        attempt = os.environ.get("TORCHELASTIC_RESTART_COUNT", "0")
-        self.keys = [f"keypoint-zoo/{attempt}/{peer}" for peer in range(world_size)]
+        self._is_waiting = False  # within `waiting_for_gpu`
+        self._step_end: torch.cuda.Event | None = None
+        self.keys = [f"{prefix}/heartbeat/{peer}" for peer in range(world_size)]
         # a separate connection: the process group's is locked while it waits
         self.store = dist.TCPStore(  # type: ignore[attr-defined]
             os.environ["MASTER_ADDR"],
@@ -105,6 +112,40 @@ class Heartbeat(threading.Thread):
     def set_stage(self, iteration: int, stage: str) -> None:
         """Record what this process is doing; ``stage`` is one of ``STAGES``."""
         self.position, self.finished = (iteration, STAGES.index(stage)), False
+
+    @contextlib.contextmanager
+    def waiting_for_gpu(self) -> Iterator[None]:
+        """Time a block in which the host waits for the GPU, whatever the stage."""
+        was_finished = self.finished  # as between two trainings
+        self._is_waiting = True
+        self.finished = False
+        try:
+            yield
+        finally:
+            self.finished = was_finished
+            self._is_waiting = False
+
+    def mark_step_end(self) -> None:
+        """Time the hooks and the checkpoint until the GPU has done what is queued now.
+
+        Any hook may read a result of the step. Waiting for it here instead would idle the GPU.
+        """
+        event = torch.cuda.Event()  # type: ignore[no-untyped-call]
+        event.record()
+        self._step_end = event
+
+    def _waits_for_gpu(self) -> bool:
+        if self._is_waiting:
+            return True
+        # Not within a step: a CUDA graph may be captured there, which a query would disturb.
+        event = self._step_end
+        if event is None or self.finished or STAGES[self.position[1]] not in FIRST_PROCESS_STAGES:
+            return False
+        try:
+            with torch.cuda.device(event.device):  # or this thread would take memory on cuda:0
+                return not event.query()
+        except RuntimeError:  # a kernel has failed, which the main thread will report
+            return False
 
     def end(self, error: BaseException | None = None) -> None:
         """Announce that this process no longer depends on the others, and its error if any."""
@@ -173,7 +214,8 @@ class Heartbeat(threading.Thread):
     def _beat(self) -> None:
         """Write the status of this process and read that of all."""
         self.beats += 1
-        status = _Status(self.beats, *self.position, self.finished, self.failure)
+        waits = self._waits_for_gpu()
+        status = _Status(self.beats, *self.position, self.finished, self.failure, waits)
         self.store.set(self.keys[self.rank], json.dumps(status))
         for rank, key in enumerate(self.keys):
             if rank not in self.peers and not self.store.check([key]):
@@ -182,7 +224,7 @@ class Heartbeat(threading.Thread):
             previous, last_beat, last_progress = self.peers.get(rank, _Peer(_Status(), now, now))
             if status.beats != previous.beats:
                 last_beat = now
-            if status.position != previous.position or status.finished != previous.finished:
+            if status._replace(beats=previous.beats) != previous:
                 last_progress = now
             self.peers[rank] = _Peer(status, last_beat, last_progress)
             if rank != self.rank and status.failure and not self.failure:
@@ -200,12 +242,22 @@ class Heartbeat(threading.Thread):
         slowest = min(peer.status.position for peer in active.values())
         behind = [rank for rank, peer in active.items() if peer.status.position == slowest]
         iteration, stage = slowest
+        last_progress = max(peer.last_progress for peer in active.values())
+        if now - last_progress <= timeout:
+            return ""  # while any process advances, the status of the others may be a second old
+        # The GPU of a process that is ahead may wait for those behind.
+        if waiting := [rank for rank in behind if active[rank].status.waits_for_gpu]:
+            if not iteration:
+                return f"process {waiting[0]} has waited {timeout:g} s for its GPU before training"
+            return (
+                f"process {waiting[0]} has been at iteration {iteration}, waiting for its GPU, for "
+                f"{timeout:g} s (train.timeout)"
+            )
         untimed_stages = ["preparing", "scoring"]
         if behind[0] == 0:
-            untimed_stages += ["hooks", "checkpoint"]
-        last_progress = max(peer.last_progress for peer in active.values())
-        if STAGES[stage] in untimed_stages or now - last_progress <= timeout:
-            return ""  # while any process advances, the status of the others may be a second old
+            untimed_stages += FIRST_PROCESS_STAGES
+        if STAGES[stage] in untimed_stages:
+            return ""
         if STAGES[stage] == "connecting":
             return f"the processes could not connect to each other within {timeout:g} s"
         who = f"process {behind[0]} has" if len(behind) < self.world_size else "all processes have"

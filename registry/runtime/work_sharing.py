@@ -22,7 +22,7 @@ def init_work_sharing(launcher: str) -> tuple[int, int]:
         return 0, 1  # preparing data needs no torch, which takes seconds to import
     from registry.runtime.distributed import get_heartbeat, init_distributed
 
-    init_distributed(launcher)
+    init_distributed(launcher, for_training=False)
     if (heartbeat := get_heartbeat()) is None:
         return 0, 1
     heartbeat.end()  # the others leave long before the first process has finished

@@ -2,6 +2,7 @@
 
 import signal
 import threading
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -11,17 +12,21 @@ from torch import distributed as dist
 
 from registry.errors import RunError, as_run_error
 from registry.runtime.allocator import keep_freed_memory
-from registry.runtime.distributed import get_heartbeat
+from registry.runtime.device import select_device
+from registry.runtime.distributed import get_heartbeat, timed_collectives
 from registry.training.job import Job
 from registry.training.optim.optimizer import build_schedulers, get_optimizer_config
-from registry.training.step import defer_finite_check, run_train_step
+from registry.training.step import FiniteCheck, defer_finite_check, run_train_step
 
-STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
+# mpirun follows the first two with SIGKILL before a step can end. Windows lacks the third.
+STOP_SIGNALS = tuple(
+    getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGUSR1") if hasattr(signal, name)
+)
 FINITE_CHECK_EVERY = 100  # iterations, on a GPU and in a run that does not log
 
 
 class Interrupted(Exception):
-    """Training was stopped by Ctrl-C or SIGTERM.
+    """Training was stopped by Ctrl-C, SIGTERM or SIGUSR1.
 
     The message says how to resume in Python; ``resume_command`` returns the shell command.
 
@@ -65,7 +70,7 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
         """Train.
 
         Raises:
-            Interrupted: after Ctrl-C or SIGTERM, with the checkpoint written.
+            Interrupted: after Ctrl-C, SIGTERM or SIGUSR1, with the checkpoint written.
             FloatingPointError: a loss or a gradient is not finite; nothing later has been saved.
             RunError: memory ran out, or a loader process or another process of the run died.
         """
@@ -73,7 +78,8 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
         keep_freed_memory(not job.settings.checkpointing)
         torch.manual_seed(job.settings.seed + runner.rank)
         if job.resume is not None:
-            self.iter = self.saved_iter = job.restore(runner)
+            with timed_collectives() if job.sharded else nullcontext():
+                self.iter = self.saved_iter = job.restore(runner)
         runner.param_schedulers = build_schedulers(
             job.runner_settings.get("param_scheduler"),
             runner.optim_wrapper,
@@ -136,10 +142,12 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
             log = run_train_step(runner.model, data, runner.optim_wrapper)
             if job.ema is not None:
                 job.ema.update_parameters(job.module.pipeline)
+            if self.heartbeat is not None and select_device().type == "cuda":
+                self.heartbeat.mark_step_end()
             self._set_stage("hooks")
             needs_weights = self._is_due(job.settings.panels_every, job.settings.evaluate_every)
             if needs_weights or self._is_due(job.settings.log_every or FINITE_CHECK_EVERY):
-                finite_check.read()
+                self._read(finite_check)
             if needs_weights and job.sharded:
                 job.gather()
             runner.call_hook("after_train_iter", batch_idx=self.iter, data_batch=data, outputs=log)
@@ -150,7 +158,7 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
             stop_signal = self._agree_on_stop()
             if due or stop_signal or self.stop_training or self.iter == self.max_iters:
                 self._set_stage("checkpoint", self.iter)
-                finite_check.read()
+                self._read(finite_check)
                 if self.stop_training and job.sharded:
                     job.gather()
                 job.save(runner, self.iter)
@@ -160,6 +168,11 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
             if self.stop_training:
                 break
             self._set_stage("loading data")
+
+    def _read(self, finite_check: FiniteCheck) -> None:
+        """Wait for the GPU, for ``train.timeout`` at most, and check the numbers left there."""
+        with nullcontext() if self.heartbeat is None else self.heartbeat.waiting_for_gpu():
+            finite_check.read()
 
     def _is_due(self, *intervals: int) -> bool:
         """Return whether the current iteration is the last, or ends one of the intervals."""

@@ -5,12 +5,12 @@ from collections.abc import Hashable
 from typing import Any
 
 import torch
-from torch import distributed as dist
 
 from registry.data.deferred_images import identify_images
 from registry.data.loader import RunCache, collate, to_batch, training_items
 from registry.field_checks import adds_source_landmarks
 from registry.io import checkpoint
+from registry.runtime.distributed import cpu_barrier
 from registry.runtime.progress import progress_bar
 from registry.signatures import call_optional
 from registry.training.job import Job
@@ -44,7 +44,7 @@ def prepare_training_data(job: Job, rank: int, world_size: int) -> None:
             call_optional(job.datasets("train"), "prepare", cache)
             job.datasets.replace("train", pipeline.prepare(job.datasets("train"), cache))
         if world_size > 1:
-            dist.barrier()
+            cpu_barrier()
 
 
 def fill_feature_cache(job: Job, rank: int, world_size: int) -> None:

@@ -123,11 +123,16 @@ def environment() -> dict[str, str]:
     return {**os.environ, "OMP_NUM_THREADS": "1", "CUDA_VISIBLE_DEVICES": ""}
 
 
-def start_two_ranks(words: list, **variables: str) -> list:
-    """Start a command twice, with the variables by which the two find each other."""
+def free_port() -> str:
+    """Return a port of the loopback interface that nothing uses now."""
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))
-        port = str(free.getsockname()[1])
+        return str(free.getsockname()[1])
+
+
+def start_two_ranks(words: list, **variables: str) -> list:
+    """Start a command twice, with the variables by which the two find each other."""
+    port = free_port()
     env = {**environment(), "WORLD_SIZE": "2", "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": port}
     return [
         processes.start(words, env={**env, "RANK": rank, "LOCAL_RANK": rank, **variables}, cwd=ROOT)

@@ -12,6 +12,7 @@ from torch.distributed.fsdp import fully_shard
 from torch.distributed.tensor import DTensor, distribute_tensor
 from torch.utils._pytree import tree_map_only
 
+from registry.runtime.distributed import timed_collectives
 from registry.training.memory.activation_checkpoint import iter_blocks
 from registry.training.step import TrainModule
 
@@ -32,6 +33,7 @@ def shard(module: TrainModule) -> None:
     fully_shard(module, mesh=mesh)
 
 
+@timed_collectives()
 def gather_state_dict(state: Any) -> Any:
     """Return a state dict with full tensors on the CPU; all processes must call this.
 

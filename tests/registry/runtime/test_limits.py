@@ -1,17 +1,14 @@
-"""The limits of containers and jobs: cgroups, shared memory, and the GPUs of a node."""
+"""The limits of containers and jobs: cgroups and shared memory."""
 
 import shutil
-from types import SimpleNamespace
 
 import numpy as np
 import pytest
-import torch
 
 from registry.data import shared_memory
 from registry.data.loader import iter_batches
-from registry.errors import ConfigError, as_run_error
-from registry.runtime import distributed, workers
-from registry.training import runner
+from registry.errors import as_run_error
+from registry.runtime import workers
 from zoo.cli import threads
 
 MEGABYTE = 2**20
@@ -72,41 +69,3 @@ def test_the_workers_of_scoring_fit_the_shared_memory(megabytes, expected, tmp_p
 def test_a_lack_of_shared_memory_is_named(text):
     error = RuntimeError(f"Caught RuntimeError in DataLoader worker process 0.\n{text}")
     assert "--shm-size" in str(as_run_error(error))
-
-
-@pytest.fixture
-def start_with(monkeypatch):
-    """Return a function that begins a training as the first of processes with these GPUs."""
-
-    def start(gpus, folder, backend="cpu:gloo,cuda:nccl"):
-        def gather(gathered, own):
-            gathered[:] = [own, *gpus[1:]]
-
-        group = SimpleNamespace(
-            is_initialized=lambda: True,
-            get_backend=lambda: backend,
-            get_world_size=lambda: len(gpus),
-            all_gather_object=gather,
-        )
-        node, uuid = gpus[0]
-        monkeypatch.setattr(distributed, "dist", group)
-        monkeypatch.setattr(distributed, "platform", SimpleNamespace(node=lambda: node))
-        monkeypatch.setattr(distributed, "select_device", lambda: torch.device("cuda"))
-        monkeypatch.setattr(torch.cuda, "current_device", lambda: 0)
-        properties = SimpleNamespace(uuid=uuid)
-        monkeypatch.setattr(torch.cuda, "get_device_properties", lambda _: properties)
-        with runner.training_context(folder, "none", "cpu"):
-            pass
-
-    return start
-
-
-def test_more_processes_than_gpus_are_refused_before_any_work(start_with, tmp_path):
-    with pytest.raises(ConfigError, match=r"8 processes on a share 2 GPUs.*nproc_per_node=2"):
-        start_with([("a", "first"), ("a", "second")] * 4, tmp_path / "run")
-    assert not (tmp_path / "run").exists()
-
-
-def test_a_gpu_for_each_is_accepted_and_gloo_may_share_one(start_with, tmp_path):
-    start_with([("a", "first"), ("a", "second"), ("b", "third")], tmp_path / "run")
-    start_with([("a", "first")] * 2, tmp_path / "run", backend="gloo")

@@ -144,7 +144,7 @@ def test_a_first_node_that_never_comes_is_named(launcher_store, monkeypatch):
 @pytest.mark.slow
 def test_independent_processes_wait_for_each_other(launcher_store, monkeypatch):
     monkeypatch.setattr(heartbeat, "HEARTBEAT_INTERVAL_S", 0.02)
-    beats = [heartbeat.Heartbeat(rank, 2) for rank in range(2)]
+    beats = [heartbeat.Heartbeat(rank, 2, "test") for rank in range(2)]
     for each in beats:
         each.end()
     waiting = Thread(target=beats[0].wait_for_peers, daemon=True)
