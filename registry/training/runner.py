@@ -27,7 +27,7 @@ from registry.findings import Finding, as_finding
 from registry.io import atomic, provenance
 from registry.io.start_weights import copy_start
 from registry.runtime.device import select_device, use_device
-from registry.runtime.distributed import check_one_gpu_each, init_distributed, leave_together
+from registry.runtime.distributed import init_distributed, leave_together
 from registry.runtime.process_state import allow_open_files, use_cudnn_benchmark
 from registry.runtime.shell import resume_command
 from registry.runtime.threads import use_stored_threads
@@ -179,7 +179,6 @@ def training_context(
     """
     with use_device(device):
         init_distributed(launcher)
-        check_one_gpu_each()
         with (
             lock_work_dir(work_dir),
             allow_open_files(OPEN_FILES),
