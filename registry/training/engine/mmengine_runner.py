@@ -27,6 +27,7 @@ from mmengine.visualization import Visualizer
 from registry.config.sections import SECTION_NAMES
 from registry.io import checkpoint
 from registry.runtime.device import select_device
+from registry.runtime.distributed import timed_collectives
 from registry.training.job import Job
 from registry.training.loop import TrainLoop
 from registry.training.step import build_optim_wrapper
@@ -35,6 +36,7 @@ from registry.training.trial.dry_run import has_unused_parameters
 _RUN_COUNTER = itertools.count()  # numbers the runs of this process: mmengine needs unique names
 
 
+@timed_collectives()  # DDP broadcasts the weights
 def wrap_distributed(
     model: torch.nn.Module, *, sync_batch_norm: bool, find_unused_parameters: bool = False
 ) -> Any:
