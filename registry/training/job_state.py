@@ -18,7 +18,7 @@ from registry.io import checkpoint
 from registry.io.run_record import RECORD_KEY
 from registry.io.start_weights import Weights, find_changed, read_start, with_start
 from registry.runtime.device import describe_hardware, select_device
-from registry.runtime.distributed import log_rank_zero
+from registry.runtime.distributed import cpu_barrier, log_rank_zero
 from registry.runtime.precision import PRECISION_KEY
 from registry.runtime.threads import THREADS_KEY
 from registry.training.engine.custom_hooks import load_hook_state, save_hook_state
@@ -56,7 +56,7 @@ def save(job: Job, runner: Any) -> None:
         }
         checkpoint.save(with_start(state, job._start), job.work_dir / "last.pth")
     if dist.is_initialized():
-        dist.barrier()  # another rank may read the file next
+        cpu_barrier()  # another rank may read the file next
 
 
 def save_record(job: Job) -> None:
