@@ -20,6 +20,7 @@ class SpectralNorm(nn.Module):
 
     u: Tensor
     v: Tensor
+    step_buffers = ("u", "v")  # each micro-batch starts from the same vectors, as each process does
 
     def __init__(self, weight: Tensor) -> None:
         super().__init__()

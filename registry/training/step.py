@@ -18,7 +18,7 @@ from registry.errors import ConfigError, format_error
 from registry.field_checks import adds_source_landmarks
 from registry.findings import Finding
 from registry.runtime.device import fast_bfloat16 as fast_bfloat16  # also public here
-from registry.training.step_counter import find_step_counts
+from registry.training.step_counter import find_step_buffers
 
 
 class _IdentityPreprocessor(nn.Module):
@@ -230,11 +230,11 @@ def run_train_step(
         data: a collated batch.
     """
     count, logs = optim_wrapper.micro_batches, []
-    step_counts = find_step_counts(model) if count > 1 else []
-    starts = [step_count.clone() for step_count in step_counts]
+    buffers = find_step_buffers(model) if count > 1 else []
+    starts = [buffer.clone() for buffer in buffers]
     for index in range(count):
-        for step_count, start in zip(step_counts, starts):
-            step_count.copy_(start)
+        if buffers:
+            torch._foreach_copy_(buffers, starts)
         micro_batch = {key: value[index::count] for key, value in data.items()}
         logs.append(model.train_step(micro_batch, optim_wrapper=optim_wrapper))
     return {key: sum(log[key] for log in logs) / len(logs) for key in logs[0]}

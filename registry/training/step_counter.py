@@ -41,3 +41,16 @@ class StepCounter(nn.Module):
 def find_step_counts(model: nn.Module) -> list[Tensor]:
     """Return the counts of all step counters in a model."""
     return [module.done for module in model.modules() if isinstance(module, StepCounter)]
+
+
+def find_step_buffers(model: nn.Module) -> list[Tensor]:
+    """Return the buffers that advance once in a step, however many micro-batches it has.
+
+    These are the step counts, and those that a module names in its attribute ``step_buffers``.
+    """
+    named = [
+        module.get_buffer(name)
+        for module in model.modules()
+        for name in getattr(module, "step_buffers", ())
+    ]
+    return [*find_step_counts(model), *named]
