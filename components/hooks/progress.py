@@ -9,6 +9,7 @@ from typing import Any
 
 import torch
 from mmengine.hooks import Hook
+from torch import distributed as dist
 
 from components.visualization.curves import plot_curves
 from components.visualization.images import write_png
@@ -31,7 +32,8 @@ class Progress(Hook):  # type: ignore[misc]
     division. The backends of the config's ``visualizer`` get the same numbers, and ``lr``.
 
     Args:
-        every: iterations between records, which are means over these iterations; 0 for none.
+        every: iterations between records, which are means over these iterations and over the
+            processes; 0 for none.
         folder: where the files are written; None for the folder of the run.
 
     Source: none
@@ -72,13 +74,17 @@ class Progress(Hook):  # type: ignore[misc]
         self, runner: Any, batch_idx: int, data_batch: Any = None, outputs: Any = None
     ) -> None:
         """Add this iteration's losses; record and print when due."""
-        if runner.rank != 0:
-            return
         for name, value in outputs.items():
             self.sums[name] = self.sums.get(name, 0) + value
         self.count += 1
         iteration, now = batch_idx + 1, time.monotonic()
         record_due = self.every and (iteration % self.every == 0 or iteration == runner.max_iters)
+        if record_due and dist.is_initialized() and runner.world_size > 1:
+            self.sums = _average_over_processes(self.sums)
+        if runner.rank != 0:
+            if record_due:
+                self.sums, self.count = {}, 0
+            return
         print_due = now - self.last_print_time >= (1 if self.bar else REPORT_INTERVAL_S)
         if record_due or print_due:
             self.last_print_time = now
@@ -161,6 +167,13 @@ class Progress(Hook):  # type: ignore[misc]
         options: dict[str, Any] = {"encoding": "utf-8", "errors": "backslashreplace"}
         with translate_disk_errors(log), log.open("a", **options) as file:
             file.write(f"{time.strftime('%H:%M:%S')} {format_line(text)}\n")
+
+
+def _average_over_processes(values: dict[str, torch.Tensor]) -> dict[str, torch.Tensor]:
+    """Return the means of scalars; all processes must call this, with the same names."""
+    stacked = torch.stack([value.reshape(()) for value in values.values()])
+    dist.all_reduce(stacked)
+    return dict(zip(values, stacked / dist.get_world_size()))
 
 
 def display_name(name: str) -> str:
