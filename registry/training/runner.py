@@ -294,8 +294,6 @@ def _train(job: Job, stage: Stage, cleanup: contextlib.ExitStack) -> None:
         rank=rank,
         ranks=world_size,
     )
-    if rank == 0 and settings.sync_batch_norm and world_size > 1 and device.type != "cuda":
-        job.progress.say("train.sync_batch_norm needs GPUs; it is ignored here.")
     runner = make_runner(job, optimizer, loader, hooks, world_size)
     if rank == 0:
         provenance.write_record(work_dir, stage.command, inputs)
