@@ -54,7 +54,9 @@ data = dict(
     ],
     workers=8,
 )
-train = dict(iterations=20_001, batch_size=64, lr=1e-4, amp=True, checkpoint_every=2000)
+train = dict(
+    iterations=20_001, batch_size=64, total_batch_size=64, lr=1e-4, amp=True, checkpoint_every=2000
+)
 evaluate = dict(
     metrics=dict(
         mafl=dict(type="metrics/regression", normaliser="eyes", origin="corner", eyes=(0, 1))

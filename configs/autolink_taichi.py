@@ -60,4 +60,6 @@ data = dict(
     ],
     workers=8,
 )
-train = dict(iterations=20_001, batch_size=64, lr=1e-4, amp=True, checkpoint_every=2000)
+train = dict(
+    iterations=20_001, batch_size=64, total_batch_size=64, lr=1e-4, amp=True, checkpoint_every=2000
+)

@@ -63,6 +63,7 @@ data = dict(
 train = dict(
     iterations=100_000,
     batch_size=5,
+    total_batch_size=5,
     lr=1e-4,
     weight_decay=1e-4,
     checkpoint_every=5000,

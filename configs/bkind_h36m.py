@@ -76,6 +76,7 @@ data = dict(
 train = dict(
     iterations=200_000,
     batch_size=32,
+    total_batch_size=32,
     lr=1e-4,
     weight_decay=1e-4,
     checkpoint_every=5000,

@@ -52,6 +52,7 @@ data = dict(
 train = dict(
     iterations=180_000,
     batch_size=64,
+    total_batch_size=64,
     lr=2e-3,
     betas=(0.5, 0.999),
     checkpoint_every=5000,

@@ -64,6 +64,7 @@ train = dict(
     init=dict(image_pipeline="drnet_kth:pipeline"),
     iterations=20_000,
     batch_size=32,
+    total_batch_size=32,
     lr=1e-3,
     clip=1.0,
     lr_factors=((10_000, 1.0), (20_000, 0.02)),

@@ -75,6 +75,7 @@ data = dict(
 train = dict(
     iterations=500_000,
     batch_size=32,
+    total_batch_size=32,
     lr=1e-3,
     lr_factors=((350_000, 1.0), (350_000, 0.1), (450_000, 0.1), (450_000, 0.01)),
     checkpoint_every=5000,

@@ -57,6 +57,7 @@ data = dict(
 train = dict(
     iterations=200_000,
     batch_size=32,
+    total_batch_size=32,
     lr=1e-4,
     betas=(0.5, 0.999),
     checkpoint_every=5000,

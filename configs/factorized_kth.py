@@ -87,6 +87,7 @@ data = dict(
 train = dict(
     iterations=200_000,
     batch_size=16,
+    total_batch_size=128,
     lr=1e-4,
     weight_decay=5e-6,
     clip=1.0,

@@ -5,8 +5,8 @@ Paper: Siarohin et al., First Order Motion Model for Image Animation, NeurIPS 20
 Data: keypoint-zoo prepare bair --raw FOLDER makes data/bair, from the original TFRecords (64
 pixels, enlarged here) or from the videos of the authors' own release.
 Iterations: 20 epochs over 42 880 training videos; that number is from memory, not from our sources.
-Hardware: not published; a GPU. The official batch of 36 is the total over all GPUs;
-train.batch_size is per GPU. VGG19 is torchvision's.
+Hardware: not published; a GPU. The official batch of 36 is the total over all GPUs.
+VGG19 is torchvision's.
 Official checkpoint: keypoint-zoo pull fomm-bair
 Text differs: as listed in fomm_vox.py.
 """
@@ -104,6 +104,7 @@ data = dict(
 train = dict(
     iterations=23_800,
     batch_size=36,
+    total_batch_size=36,
     lr=2e-4,
     betas=(0.5, 0.999),
     sync_batch_norm=True,

@@ -6,8 +6,8 @@ Data: keypoint-zoo prepare fashion --raw FOLDER makes data/fashion from an mp4 o
 per video.
 Iterations: 100 epochs of 50 passes over 500 training videos; that number is from memory, not from
 our sources.
-Hardware: not published; a GPU. The official batch of 27 is the total over all GPUs;
-train.batch_size is per GPU. VGG19 is torchvision's.
+Hardware: not published; a GPU. The official batch of 27 is the total over all GPUs.
+VGG19 is torchvision's.
 Official checkpoint: keypoint-zoo pull fomm-fashion
 Text differs: as listed in fomm_vox.py.
 """
@@ -39,5 +39,6 @@ data = dict(
 train = dict(
     iterations=92_500,
     batch_size=27,
+    total_batch_size=27,
     lr_factors=((55_500, 1.0), (55_500, 0.1), (83_250, 0.1), (83_250, 0.01)),
 )

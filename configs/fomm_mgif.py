@@ -5,8 +5,8 @@ configuration mgif-256, where all landmarks share one map of matrices; no number
 Data: keypoint-zoo prepare mgif --raw FOLDER makes data/mgif from a gif per animal.
 Iterations: 100 epochs of 25 passes over 900 training videos; that number is from memory, not from
 our sources.
-Hardware: not published; a GPU. The official batch of 36 is the total over all GPUs;
-train.batch_size is per GPU. VGG19 is torchvision's.
+Hardware: not published; a GPU. The official batch of 36 is the total over all GPUs.
+VGG19 is torchvision's.
 Official checkpoint: keypoint-zoo pull fomm-mgif
 Text differs: as listed in fomm_vox.py.
 """

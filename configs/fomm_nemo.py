@@ -8,7 +8,7 @@ video.
 Iterations: 100 epochs of 8 passes over 1110 training videos; that number is from memory, not from
 our sources.
 Hardware: two GPUs for a day, according to the authors. The official batch of 36 is the total over
-all GPUs; train.batch_size is per GPU. VGG19 is torchvision's.
+all GPUs. VGG19 is torchvision's.
 Official checkpoint: keypoint-zoo pull fomm-nemo
 Text differs: as listed in fomm_vox.py.
 """
@@ -97,7 +97,8 @@ data = dict(
 )
 train = dict(
     iterations=24_700,
-    batch_size=36,
+    batch_size=18,
+    total_batch_size=36,
     lr=2e-4,
     betas=(0.5, 0.999),
     sync_batch_norm=True,

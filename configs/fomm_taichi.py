@@ -8,7 +8,7 @@ per chunk, called <video>#<start>#<end>.mp4; one item per video.
 Iterations: 100 epochs of 150 passes over the videos, whose number we do not know; 100 000, as for
 faces, is our choice.
 Hardware: two GPUs for two to three days, according to the authors. The official batch of 30 is the
-total over all GPUs; train.batch_size is per GPU. VGG19 is torchvision's.
+total over all GPUs. VGG19 is torchvision's.
 Official checkpoint: keypoint-zoo pull fomm-taichi
 Text differs: as listed in fomm_vox.py.
 """
@@ -17,4 +17,4 @@ _base_ = "fomm_vox.py"
 
 del _base_.evaluate.metrics.akd  # its judge finds faces
 data = dict(train=dict(root="data/taichi"), test=dict(root="data/taichi"))
-train = dict(batch_size=30)
+train = dict(batch_size=15, total_batch_size=30)

@@ -13,7 +13,7 @@ _base_ = "fomm_vox.py"
 
 del _base_.evaluate.metrics.akd  # its judge finds faces
 data = dict(train=dict(root="data/taichi"), test=dict(root="data/taichi"))
-train = dict(batch_size=30)
+train = dict(batch_size=15, total_batch_size=30)
 evaluate = dict(
     metrics=dict(
         akd=dict(type="metrics/keypoint_distance", detector=dict(type="bottlenecks/keypoint_rcnn")),

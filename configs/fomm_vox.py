@@ -7,7 +7,7 @@ Data: keypoint-zoo prepare vox --raw FOLDER makes data/vox from an mp4 or a fold
 video, called <person>#<video>#<start>#<end>.mp4; one item per person.
 Iterations: 100 epochs of 75 passes, 100 000 according to the authors.
 Hardware: two GPUs for two to three days, according to the authors. The official batch of 40 is the
-total over all GPUs; train.batch_size is per GPU. VGG19 is torchvision's.
+total over all GPUs. VGG19 is torchvision's.
 Official checkpoint: keypoint-zoo pull fomm-vox. It gets align_corners=True, the default of the
 torch 1.0 that trained it.
 Text differs: (recalled, no copy at hand) eq 6 has no half in its exponents (here exp(-d^2 / 0.02));
@@ -98,7 +98,8 @@ data = dict(
 )
 train = dict(
     iterations=100_000,
-    batch_size=40,
+    batch_size=20,
+    total_batch_size=40,
     lr=2e-4,
     betas=(0.5, 0.999),
     sync_batch_norm=True,

@@ -6,7 +6,7 @@ Data: as fomm_vox.py.
 Iterations: 150 epochs of 75 passes at batch size 36, where fomm_vox.py has 100 at 40; the rate is
 unchanged.
 Hardware: two GPUs for two to three days, according to the authors. The official batch of 36 is the
-total over all GPUs; train.batch_size is per GPU. VGG19 is torchvision's.
+total over all GPUs. VGG19 is torchvision's.
 Official checkpoint: keypoint-zoo pull fomm-vox-adv
 Text differs: as listed in fomm_vox.py.
 """
@@ -36,4 +36,4 @@ losses = dict(
     features=dict(type="losses/feature_matching", weights=(10, 10, 10, 10)),
     critic=dict(type="losses/critic", scores="image_critic", weight=2.0),
 )
-train = dict(iterations=166_000, batch_size=36)
+train = dict(iterations=166_000, batch_size=18, total_batch_size=36)

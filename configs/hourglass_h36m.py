@@ -43,6 +43,7 @@ data = dict(
 train = dict(
     iterations=400_000,
     batch_size=16,
+    total_batch_size=16,
     lr=2.5e-4,
     clip=1.0,
     checkpoint_every=5000,

@@ -96,6 +96,7 @@ train = dict(
     init=dict(image_pipeline="monkeynet_nemo:pipeline"),
     iterations=5_000,
     batch_size=256,
+    total_batch_size=256,
     lr=1e-3,
     lr_factors=((2_500, 1.0), (5_000, 0.02)),
 )

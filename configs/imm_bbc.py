@@ -64,6 +64,7 @@ data = dict(
 train = dict(
     iterations=500_000,
     batch_size=50,
+    total_batch_size=50,
     lr=1e-3,
     weight_decay=1e-5,
     clip=1.0,

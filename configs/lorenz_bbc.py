@@ -80,7 +80,7 @@ data = dict(
     ),
     workers=8,
 )
-train = dict(iterations=300_000, batch_size=32, lr=1e-3, checkpoint_every=5000)
+train = dict(iterations=300_000, batch_size=32, total_batch_size=32, lr=1e-3, checkpoint_every=5000)
 evaluate = dict(
     metrics=dict(
         accuracy=dict(type="metrics/regression", radius_px=6, accuracy_scale=0.5),

@@ -66,4 +66,4 @@ data = dict(
     ),
     workers=8,
 )
-train = dict(iterations=100_000, batch_size=32, lr=1e-3, checkpoint_every=5000)
+train = dict(iterations=100_000, batch_size=32, total_batch_size=32, lr=1e-3, checkpoint_every=5000)

@@ -86,6 +86,7 @@ data = dict(
 train = dict(
     iterations=20_100,
     batch_size=32,
+    total_batch_size=32,
     lr=2e-4,
     betas=(0.5, 0.999),
     lr_factors=((13_400, 1.0), (13_400, 0.1)),

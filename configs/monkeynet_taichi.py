@@ -91,6 +91,7 @@ data = dict(
 train = dict(
     iterations=77_000,
     batch_size=32,
+    total_batch_size=32,
     lr=2e-4,
     betas=(0.5, 0.999),
     lr_factors=((51_300, 1.0), (51_300, 0.1)),

@@ -88,6 +88,7 @@ data = dict(
 train = dict(
     iterations=19_500,
     batch_size=20,
+    total_batch_size=20,
     lr=2e-4,
     betas=(0.5, 0.999),
 )

@@ -18,4 +18,4 @@ _base_ = "mraa_vox.py"
 
 model = dict(encoder=dict(padding=0))
 data = dict(train=dict(root="data/taichi"), test=dict(root="data/taichi"))
-train = dict(batch_size=30)
+train = dict(batch_size=30, total_batch_size=30)

@@ -105,6 +105,7 @@ data = dict(
 train = dict(
     iterations=100_000,
     batch_size=40,
+    total_batch_size=40,
     lr=2e-4,
     betas=(0.5, 0.999),
     sync_batch_norm=True,

@@ -94,6 +94,7 @@ train = dict(
     init={"encoder.core": "hourglass_h36m:encoder"},
     iterations=200_000,
     batch_size=48,
+    total_batch_size=48,
     lr=1e-3,
     lr_factors=((75_000, 1.0), (75_000, 0.1), (150_000, 0.1), (150_000, 0.01)),
     betas=(0.0, 0.9),

@@ -57,7 +57,7 @@ data = dict(
     ),
     workers=8,
 )
-train = dict(iterations=180_000, batch_size=16, lr=2e-3, checkpoint_every=5000)
+train = dict(iterations=180_000, batch_size=16, total_batch_size=16, lr=2e-3, checkpoint_every=5000)
 evaluate = dict(
     metrics=dict(
         psnr=dict(type="metrics/psnr"),

@@ -34,6 +34,7 @@ data = dict(
 train = dict(
     iterations=100_000,
     batch_size=32,
+    total_batch_size=32,
     lr=1e-4,
     betas=(0.5, 0.999),
     weight_decay=5e-4,

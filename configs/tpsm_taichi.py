@@ -7,7 +7,7 @@ Data: keypoint-zoo prepare taichi --raw FOLDER makes data/taichi from an mp4 or 
 per chunk, called <video>#<start>#<end>.mp4; one item per video.
 Iterations: 100 epochs; 100 000, as for the first order motion model, is our choice, and an epoch
 1000 of them.
-Hardware: a GPU. The official batch of 28 is the total over all GPUs; train.batch_size is per GPU.
+Hardware: a GPU. The official batch of 28 is the total over all GPUs.
 VGG19 is torchvision's.
 Official checkpoint: keypoint-zoo convert tpsm taichi.pth.tar --install tpsm-taichi
 Text differs: as listed in tpsm_vox.py.

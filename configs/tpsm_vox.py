@@ -7,7 +7,7 @@ Data: keypoint-zoo prepare vox --raw FOLDER makes data/vox from an mp4 or a fold
 video, called <person>#<video>#<start>#<end>.mp4; one item per person.
 Iterations: 100 epochs; 100 000, as for the first order motion model, is our choice, and an epoch
 1000 of them.
-Hardware: a GPU. The official batch of 28 is the total over all GPUs; train.batch_size is per GPU.
+Hardware: a GPU. The official batch of 28 is the total over all GPUs.
 VGG19 is torchvision's.
 Official checkpoint: keypoint-zoo convert tpsm vox.pth.tar --install tpsm-vox
 Text differs: (recalled, no copy at hand) the text divides the motions that dropout leaves by 1 - p,
@@ -103,6 +103,7 @@ data = dict(
 train = dict(
     iterations=100_000,
     batch_size=28,
+    total_batch_size=28,
     lr=2e-4,
     betas=(0.5, 0.999),
     weight_decay=1e-4,

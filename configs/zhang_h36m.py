@@ -77,6 +77,7 @@ data = dict(
 train = dict(
     iterations=300_000,
     batch_size=16,
+    total_batch_size=16,
     lr=1e-3,
     weight_decay=1e-6,
     checkpoint_every=5000,

@@ -41,6 +41,7 @@ LIMITS: dict[str, tuple[float, float]] = {
     **dict.fromkeys(("num_down_blocks", "down_widths", "scales", "group_blocks"), (0, 999)),
     "workers": (0, MAX_WORKERS),
     **dict.fromkeys(("iterations", "batch_size"), (1, MAX_NUMBER)),  # see sections.check_effort
+    "total_batch_size": (1, MAX_NUMBER),
     **dict.fromkeys(("clips", "prior_size", "max_items", "fit_items"), (1, MAX_ITEMS)),
     **dict.fromkeys(("train_size", "views"), (1, MAX_ITEMS)),
     "betas": (0, 0.999999),

@@ -8,6 +8,7 @@ from mmengine.dist import get_dist_info
 from mmengine.hooks import Hook
 
 from components.data.media.video_writer import write_gif
+from components.diagnostics.batch_notes import check_batch, describe_batch
 from components.diagnostics.clip_checks import check_clips
 from components.diagnostics.data_summary import describe_left_out, describe_split, list_unread_files
 from components.diagnostics.moving_camera import describe_subtraction
@@ -19,6 +20,7 @@ from components.visualization.images import write_png
 from components.visualization.panels import draw_training_images
 from components.visualization.predictions import draw_frames, draw_test_errors
 from registry.config.runner_keys import as_list, runner_settings
+from registry.config.sections import parse_section
 from registry.data import out_of_distribution
 from registry.data.feature_cache import use_feature_cache
 from registry.evaluation.results_table import format_results, summarize_results
@@ -76,6 +78,11 @@ class Summary(Hook):  # type: ignore[misc]
                 runner.job.progress.log(line)
             for line in summarize_setup(runner.job, runner.iter):
                 write_line(line)
+            job = runner.job
+            stated = parse_section(job.cfg, "train")
+            for finding in check_batch(stated, job.settings, runner.world_size, job.module):
+                job.findings.append(finding)
+                job.progress.say(finding.line)
             if warning := describe_subtraction(runner.job.module, runner.job.datasets):
                 runner.job.findings.append(warning)
                 runner.job.progress.say(warning)
@@ -166,6 +173,9 @@ def summarize_setup(job: Any, start: int) -> Iterator[str]:
     else:
         yield f"training {job.work_dir} {span} on {describe_device(job.module.pipeline)}"
     yield f"  data: {'; '.join(data)}"
+    num_processes = get_dist_info()[1]
+    if num_processes > 1 or settings.micro_batches > 1:
+        yield f"  steps: {describe_batch(settings, num_processes)}"
     yield f"  log: {job.work_dir / 'log.txt'}"
     if classes := list(describe_mmengine_optimizer(job.cfg)):
         yield f"  learning rate {settings.lr:g}, {', '.join(classes)}"
@@ -204,8 +214,8 @@ def describe_setup(job: Any, start: int) -> Iterator[str]:
         f"{describe_peak_memory()} so far"
     )
     yield from (f"data.{name}: {text}" for name, text in describe_data(job).items())
-    batch = format_count(settings.batch_size, "item")
-    yield f"iterations {start} to {settings.iterations}, {batch} each"
+    batch = describe_batch(settings, get_dist_info()[1])
+    yield f"iterations {start} to {settings.iterations}, {batch}"
     yield ", ".join([describe_lr_schedule(settings), *describe_mmengine_optimizer(job.cfg)])
     if early_end := describe_early_end(settings.lr_factors, settings.iterations):
         yield early_end

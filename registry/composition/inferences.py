@@ -24,6 +24,10 @@ MESSAGES = {
     "init_dropped": "{key} is dropped: the weights of {config} no longer fit",
     "init_unchanged": "{error} So its model stays as it is.",
     "init_value": "{key} = {value!r}, as the weights of train.init were trained",
+    "total_dropped": (
+        "{key}={total} is dropped, since train.batch_size={batch_size} sets the items per step and "
+        "process. To keep the recipe's total, set both."
+    ),
 }
 
 

@@ -3,7 +3,7 @@
 from collections import OrderedDict
 from collections.abc import Mapping
 from copy import deepcopy
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, SupportsIndex
 
@@ -12,6 +12,7 @@ from mmengine.config import Config
 
 from registry.config.inheritance import MERGED_KEYS
 from registry.config.locations import locate_config
+from registry.config.total_batch import get_batch_sizes
 from registry.type_aliases import PathLike
 
 type ConfigRef = PathLike | Mapping[str, Any] | Config
@@ -25,12 +26,18 @@ class LoadRecord:
 
     Attributes:
         options: these include the variables that a program has edited since.
+        batch_sizes: ``train.batch_size`` and ``train.total_batch_size`` as they were loaded.
     """
 
     file: Path
     options: Mapping[str, Any]
     data: Path | None
     variables: Mapping[str, Any]
+    batch_sizes: tuple[Any, Any] = (None, None)
+
+    def remember(self, cfg: Mapping[str, Any]) -> LoadRecord:
+        """Return the record of a config, against which a program's later edits are found."""
+        return replace(self, variables=copy_variables(cfg), batch_sizes=get_batch_sizes(cfg))
 
 
 class LoadedConfig(dict[str, Any]):

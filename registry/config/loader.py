@@ -58,6 +58,7 @@ from registry.config.runner_keys import (
     runner_settings,
 )
 from registry.config.sections import check_effort, is_recipe, validate, warn_of_ignored_keys
+from registry.config.total_batch import BATCH_KEY, drop_inherited_total, get_batch_sizes
 from registry.errors import ConfigError
 from registry.type_aliases import PathLike
 from registry.typecheck import to_plain
@@ -82,7 +83,8 @@ def load_config(
         options: dotted key -> value, as from ``--cfg-options``. An undotted key (``image_size``)
             overrides a top-level variable, and so every use of it. A dict replaces a component,
             or adds a loss or a metric under a new name; None removes a loss or a metric.
-            ``train.iterations`` alone also rescales ``train.lr_factors``.
+            ``train.iterations`` alone also rescales ``train.lr_factors``, and ``train.batch_size``
+            alone drops ``train.total_batch_size``.
             An argument that a dataset lacks is passed to its ``frame_dataset`` if that has it:
             ``data.train.root`` works for clips of frames as it does for frames.
         data: another config, by name or path, whose data this method should use; see
@@ -116,6 +118,8 @@ def load_config(
             source = _with_variables(source, record, variables)
             given = {**variables, **options}
             options = {key: value for key, value in options.items() if key not in variables}
+        if record and (batch_size := _find_changed_batch_size(source, record)):
+            options = {BATCH_KEY: batch_size, **options}
         if data_file is None and (variables := select_variables(options)):
             raise ConfigError(RESOLVED_CONFIG_MESSAGE.format("this", next(iter(variables))))
     files = [file for file in (source, data_file) if isinstance(file, Path)]
@@ -125,8 +129,7 @@ def load_config(
         return cfg
     given = order_options([*record.options.items(), *given.items()])
     data_file = data_file.absolute() if data_file else record.data
-    record = replace(record, options=given, data=data_file, variables=copy_variables(cfg))
-    return LoadedConfig(cfg, record)
+    return LoadedConfig(cfg, replace(record, options=given, data=data_file).remember(cfg))
 
 
 def plain_options(options: Mapping[str, Any] | None) -> dict[str, Any]:
@@ -150,6 +153,13 @@ def _find_changed_variables(
         return {}
     used = used_variables(record.file) & record.variables.keys()
     return {key: current[key] for key in changed if key in used}
+
+
+def _find_changed_batch_size(cfg: Mapping[str, Any], record: LoadRecord) -> Any:
+    """Return ``train.batch_size`` if a program has changed it, but not the total beside it."""
+    (batch_size, total), (loaded_size, loaded_total) = get_batch_sizes(cfg), record.batch_sizes
+    is_changed = total is not None and total == loaded_total and batch_size != loaded_size
+    return to_plain(batch_size) if is_changed else None
 
 
 def _with_variables(
@@ -253,6 +263,7 @@ def override(
     changed, options = apply_options(deepcopy(cfg), options)
     edits.append(Edit(cfg, dict(walk(options))))
     add_inferences(changed, drop_inherited_arguments(changed, edits))
+    add_inferences(changed, drop_inherited_total(changed, edits))
     _drop_removed_parts(changed)
     # an option also replaces the initial weights that a child names
     for changes in (written | options, options):

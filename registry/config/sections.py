@@ -80,7 +80,11 @@ class Train:
 
     Attributes:
         iterations: optimizer steps.
-        batch_size: items per step and process.
+        batch_size: items per step and process. Beside ``total_batch_size``, it is the most items of
+            one forward pass.
+        total_batch_size: items per step in all processes together, as a paper states it. The
+            processes divide it, and accumulate gradients if a share exceeds ``batch_size``. A child
+            config or an option that sets only ``batch_size`` drops it.
         micro_batches: gradient accumulation: split each batch into this many parts to save memory.
             The optimizer steps stay the same, but batch norm sees only one part at a time.
         checkpointing: recompute activations in the backward pass instead of storing them:
@@ -105,8 +109,8 @@ class Train:
             Add ``":part"`` if the part has another name there.
         amp: autocast to bfloat16.
         compile: compile the pipeline with torch.compile.
-        sync_batch_norm: batch norm over the batches of all processes, as in FOMM; needs several
-            GPUs and is ignored otherwise (not yet tried on several GPUs).
+        sync_batch_norm: batch norm over the batches of all processes, as in FOMM (not yet tried on
+            several GPUs). A ``total_batch_size`` that is at most ``batch_size`` implies it.
         seed: for weights, batches and augmentation.
         timeout: seconds after which a distributed run ends because a process hangs: it sends no
             heartbeat or makes no progress. Validation on rank 0 may take longer.
@@ -120,6 +124,7 @@ class Train:
 
     iterations: int
     batch_size: int
+    total_batch_size: int | None = None
     micro_batches: int = 1
     checkpointing: bool = False
     fsdp: bool = False
@@ -154,11 +159,16 @@ class Train:
                 "train.fsdp cannot be combined with train.ema, train.muon or "
                 "train.sync_batch_norm. Turn them off, or save memory with train.checkpointing."
             )
-        if self.batch_size % self.micro_batches:
+        if self.total_batch_size is None and self.batch_size % self.micro_batches:
             raise ConfigError(
                 f"train.micro_batches={self.micro_batches} does not divide the {self.batch_size} "
                 "items of a batch (train.batch_size)."
             )
+
+    @property
+    def pass_size(self) -> int:
+        """The most items of one forward pass."""
+        return max(self.batch_size // self.micro_batches, 1)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -243,6 +253,12 @@ def check_effort(cfg: Mapping[str, Any], keys: Collection[str] | None = None) ->
         ("num_landmarks", cfg.get("num_landmarks"), MAX_LANDMARKS, "landmarks"),
         ("train.iterations", train.get("iterations"), MAX_ITERATIONS, "iterations"),
         ("train.batch_size", train.get("batch_size"), MAX_BATCH_SIZE, "items in a batch"),
+        (
+            "train.total_batch_size",
+            train.get("total_batch_size"),
+            MAX_BATCH_SIZE,
+            "items in a step",
+        ),
         ("evaluate.batch_size", evaluate.get("batch_size"), MAX_BATCH_SIZE, "items in a batch"),
     ):
         number = max(value) if value and is_pair(value) else value

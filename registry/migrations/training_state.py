@@ -1,5 +1,6 @@
 """Let training go on from the optimizer and the weights that an earlier release has stored."""
 
+import json
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from typing import Any
@@ -7,6 +8,9 @@ from typing import Any
 from registry.build import resolve
 from registry.composition.inferences import add_inferences, get_inferences, inference
 from registry.composition.misfit import find_parts, get_node
+from registry.config.total_batch import get_batch_sizes
+from registry.findings import Finding
+from registry.runtime.distributed import log_rank_zero
 from registry.typecheck import get_arguments
 
 Group = Mapping[str, Any]
@@ -97,3 +101,27 @@ def with_trained_arguments(cfg: Mapping[str, Any], key: str, trained: Any) -> Ma
             get_node(cfg, path)[name] = value
             add_inferences(cfg, [inference("init_value", f"{path}.{name}", value=value)])
     return cfg
+
+
+def keep_batch_per_process(cfg: Mapping[str, Any], state: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return a config without its total batch, if a run of it began before it stated one.
+
+    Until 0.11.0, a paper's config gave each process the authors' share, or their whole batch.
+
+    Args:
+        cfg: resolved config with which the run resumes.
+        state: contents of its checkpoint.
+    """
+    batch_size, total = get_batch_sizes(cfg)
+    if total is None:
+        return cfg
+    try:
+        stored_size, stored_total = get_batch_sizes(json.loads(state["config"]))
+    except TypeError, ValueError, LookupError, AttributeError, RecursionError:
+        return cfg  # the checks of resuming report a damaged checkpoint
+    if stored_total is not None or stored_size not in (batch_size, total):
+        return cfg
+    message = "this run keeps its train.batch_size={size}, and ignores train.total_batch_size."
+    log_rank_zero(Finding("batch_per_process", message, "note", size=stored_size))
+    train = {key: value for key, value in cfg["train"].items() if key != "total_batch_size"}
+    return {**cfg, "train": {**train, "batch_size": stored_size}}

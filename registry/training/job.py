@@ -29,11 +29,13 @@ from registry.initialization import LoadedTensors
 from registry.io import checkpoint, provenance
 from registry.io.run_record import RECORD_KEY, RunRecord, read_framing, read_run_record
 from registry.io.start_weights import Weights, with_start
+from registry.migrations.training_state import keep_batch_per_process
 from registry.runtime.device import select_device
 from registry.runtime.distributed import copy_buffers_of_first_process, log_rank_zero, show_status
 from registry.runtime.modules import to_channels_last
 from registry.runtime.precision import EXACT, PRECISION_KEY, choose_precision, describe_precisions
 from registry.training import job_state
+from registry.training.batch_division import choose_total, divide_batch
 from registry.training.engine.dashboards import Dashboards
 from registry.training.initial_weights import CREDITS_KEY, FindWeights, load_initial_weights
 from registry.training.optim.optimizer import lr_factor
@@ -57,7 +59,8 @@ class Job:
         module: pipeline and losses.
         ema: the averaged pipeline, or None.
         sharded: whether the module's parameters are divided between the processes.
-        settings, data: the sections ``train`` and ``data`` of the config.
+        settings, data: the sections ``train`` and ``data`` of the config. The batch in
+            ``settings`` is this process's share of a step.
         runner_settings: those of mmengine's keys in the config that take effect.
         datasets: the datasets of the config, built once.
         feature_cache: for the outputs of frozen backbones.
@@ -112,13 +115,19 @@ class Job:
         self.state: dict[str, Any] | None = None  # of the checkpoint, until it is restored
         self.record = RunRecord(inferred=get_inferences(cfg))
         self.findings: list[Finding] = []
-        if resume is not None:
+        if resume is None:
+            world_size = get_dist_info()[1]
+            total = choose_total(self.settings, world_size)
+            self.settings = divide_batch(self.settings, total, world_size)
+        else:
             self.state = checkpoint.load(resume)
             self.record = read_run_record(self.state, resume.parent)
+            self.cfg = cfg = keep_batch_per_process(cfg, self.state)
             check_resumable(self.state, resume, cfg)
             stored = json.loads(self.state["config"])
             self.init_notes = describe_changes(cfg, stored, resume)
-            self.settings = job_state.keep_global_batch_size(self.settings, self.state, resume)
+            stated = parse_section(cfg, "train")
+            self.settings = job_state.keep_global_batch_size(stated, self.state, resume)
             if rows := stored.get(CREDITS_KEY):
                 self.cfg = {**cfg, CREDITS_KEY: rows}
         self.datasets = datasets or LazyDatasets(self.data)

@@ -2,7 +2,6 @@
 
 import json
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +20,7 @@ from registry.runtime.device import describe_hardware, select_device
 from registry.runtime.distributed import log_rank_zero
 from registry.runtime.precision import PRECISION_KEY
 from registry.runtime.threads import THREADS_KEY
+from registry.training.batch_division import choose_total, divide_batch
 from registry.training.engine.custom_hooks import load_hook_state, save_hook_state
 from registry.training.optim.optimizer import get_optimizer_config, resumed_groups
 from registry.training.resume_checks import check_optimizer_state
@@ -168,7 +168,7 @@ def keep_global_batch_size(settings: Train, state: Mapping[str, Any], file: Path
         ConfigError: the batch size is not divisible by the number of processes.
     """
     saved_world_size, world_size = len(state["ranks"]), get_dist_info()[1]
-    global_size = state.get("batch") or settings.batch_size * saved_world_size
+    global_size = state.get("batch") or choose_total(settings, saved_world_size)
     local_size, remainder = divmod(global_size, world_size)
     if remainder:
         raise ConfigError(
@@ -180,7 +180,7 @@ def keep_global_batch_size(settings: Train, state: Mapping[str, Any], file: Path
             f"processes: {world_size} instead of {saved_world_size}, {local_size} items each, "
             "so the same batches"
         )
-    return replace(settings, batch_size=local_size)
+    return divide_batch(settings, global_size, world_size)
 
 
 def _local_buffers(job: Job) -> Iterator[tuple[str, Tensor]]:

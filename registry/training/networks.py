@@ -98,6 +98,8 @@ def length_options(
         "batch_size": batch_factor * settings["batch_size"],
         "lr": lr_factor * settings["lr"],
     }
+    if total := settings.get("total_batch_size"):
+        wanted["total_batch_size"] = batch_factor * total
     return {f"train.{key}": value for key, value in wanted.items() if value != settings[key]}
 
 

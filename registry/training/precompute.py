@@ -59,8 +59,8 @@ def fill_feature_cache(job: Job, rank: int, world_size: int) -> None:
     device, was_training = next(pipeline.parameters()).device, pipeline.training
     if not job.feature_cache.stores(device):
         return
-    items, batch_size = training_items(job.datasets, job.settings.seed), job.settings.batch_size
-    num_used = job.settings.iterations * batch_size * world_size
+    items, batch_size = training_items(job.datasets, job.settings.seed), job.settings.pass_size
+    num_used = job.settings.iterations * job.settings.batch_size * world_size
     indices = range(rank, min(len(items.item_indices) * job.data.views, num_used), world_size)
     losses = dict(job.module.losses.items())
     reads_source = hasattr(pipeline, "reconstruct") or adds_source_landmarks(pipeline, losses)

@@ -10,6 +10,7 @@ import torch
 
 from registry.config.runner_keys import as_list, effective_train_section, runner_settings
 from registry.config.sections import Train, parse_section
+from registry.config.total_batch import BATCH_KEY, TOTAL_KEY, get_batch_sizes
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.migrations.training_state import migrate_optimizer
@@ -47,7 +48,8 @@ def config_difference(
     """
     old_values = relevant_values(old, whole_run=whole_run)
     new_values = relevant_values(new, whole_run=whole_run)
-    return next((key for key in old_values if old_values[key] != new_values[key]), None)
+    key = next((key for key in old_values if old_values[key] != new_values[key]), None)
+    return TOTAL_KEY if key == BATCH_KEY and get_batch_sizes(new)[1] else key
 
 
 def relevant_values(cfg: Mapping[str, Any], *, whole_run: bool) -> dict[str, Any]:
@@ -68,6 +70,9 @@ def relevant_values(cfg: Mapping[str, Any], *, whole_run: bool) -> dict[str, Any
         if field.name in FIXED_ON_RESUME or (whole_run and field.name not in RUNTIME_SETTINGS):
             default = field.default if field.default_factory is MISSING else field.default_factory()
             values[f"train.{field.name}"] = settings.get(field.name, default)
+    # Both are the batch of a run in one process, whose division into passes may change.
+    values.pop(TOTAL_KEY, None)
+    values[BATCH_KEY] = settings.get("total_batch_size") or values[BATCH_KEY]
     if not whole_run:
         values["train.muon"] = bool(values["train.muon"])
     return dict(json.loads(json.dumps(values)))

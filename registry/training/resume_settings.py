@@ -5,7 +5,6 @@ since. So only what the user asks for anew is taken from the command.
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -17,7 +16,6 @@ from registry.config.init_from import flatten
 from registry.config.loaded import (
     LoadedConfig,
     LoadRecord,
-    copy_variables,
     get_load_record,
     merge_changes,
 )
@@ -73,7 +71,7 @@ def with_run_settings(cfg: dict[str, Any], work_dir: Path, resume: str | None) -
     if differences := _describe_differences(resumed, cfg):
         message = "this run keeps the settings in {file}: {differences}"
         log_rank_zero(Finding("run_settings", message, "note", file=file, differences=differences))
-    return LoadedConfig(resumed, replace(record, variables=copy_variables(resumed)))
+    return LoadedConfig(resumed, record.remember(resumed))
 
 
 def describe_changes(cfg: Config, stored: Config, file: Path) -> list[Finding]:

@@ -355,7 +355,7 @@ def small(path):
         if loss["type"] == "losses/flow_agreement" and loss.get("weights"):
             loss |= {"weights": "random", "updates": 1}
     cfg["data"] |= {"val": None, "workers": 0}
-    cfg["train"] |= {"init": {}, "iterations": 1, "batch_size": 2}
+    cfg["train"] |= {"init": {}, "iterations": 1, "batch_size": 2, "total_batch_size": None}
     if cfg.get("evaluate"):
         activities = sum(len(metric.get("activities", ())) for metric in metrics.values())
         few = 12 if "metrics/jitter" in text else 4  # it needs consecutive frames

@@ -113,6 +113,7 @@ def shorten(node):
         node["lr_factors"] = []
         node["iterations"] = max(1, node["iterations"] // 1000)
         node["batch_size"] = min(node["batch_size"], 2)
+        node.pop("total_batch_size", None)
     if node.get("type") == "datasets/puppets":
         node |= {"clips": 2, "frames_per_clip": 6, "pair_range": None}
     if node.get("type") == "encoders/light_unet" and node.get("levels") == 4:  # trained by fit

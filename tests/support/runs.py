@@ -124,14 +124,19 @@ def environment() -> dict[str, str]:
 
 
 def start_two_ranks(words: list, **variables: str) -> list:
-    """Start a command twice, with the variables by which the two find each other."""
+    return start_ranks(words, 2, **variables)
+
+
+def start_ranks(words: list, count: int, **variables: str) -> list:
+    """Start a command several times, with the variables by which the processes find each other."""
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))
         port = str(free.getsockname()[1])
-    env = {**environment(), "WORLD_SIZE": "2", "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": port}
+    env = {**environment(), "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": port}
+    env["WORLD_SIZE"] = str(count)
     return [
         processes.start(words, env={**env, "RANK": rank, "LOCAL_RANK": rank, **variables}, cwd=ROOT)
-        for rank in "01"
+        for rank in map(str, range(count))
     ]
 
 

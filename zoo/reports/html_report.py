@@ -226,7 +226,7 @@ def _describe_training(cfg: Mapping[str, Any]) -> str:
     init = f", starting from {init_configs}" if init_configs else ""
     return (
         f"{cfg['model']['type']}, trained on {data['type']}{root} for {train['iterations']} "
-        f"iterations of {train['batch_size']} items{init}."
+        f"iterations of {train.get('total_batch_size') or train['batch_size']} items{init}."
     )
 
 

@@ -26,10 +26,10 @@ from mmengine.visualization import Visualizer
 
 from registry.config.sections import SECTION_NAMES
 from registry.io import checkpoint
-from registry.runtime.device import select_device
 from registry.training.job import Job
 from registry.training.loop import TrainLoop
 from registry.training.step import build_optim_wrapper
+from registry.training.sync_batch_norm import synchronize_batch_norm
 from registry.training.trial.dry_run import has_unused_parameters
 
 _RUN_COUNTER = itertools.count()  # numbers the runs of this process: mmengine needs unique names
@@ -40,10 +40,7 @@ def wrap_distributed(
 ) -> Any:
     """Wrap a model for distributed training on the device that it is on."""
     if sync_batch_norm:
-        # unlike mmengine's and torch's, this conversion keeps the activation of BatchNormAct2d
-        from timm.layers.norm_act import convert_sync_batchnorm
-
-        model = convert_sync_batchnorm(model)  # type: ignore[no-untyped-call]
+        synchronize_batch_norm(model)
     # With device_ids, DDP would move the whole batch, seeds too, and wait for each copy.
     return MMDistributedDataParallel(
         module=model, broadcast_buffers=False, find_unused_parameters=find_unused_parameters
@@ -74,7 +71,7 @@ class _QuietRunner(Runner):  # type: ignore[misc]
             return model
         return wrap_distributed(
             model,
-            sync_batch_norm=bool(self.cfg.get("sync_bn")),
+            sync_batch_norm=self.cfg.get("sync_bn", False),
             find_unused_parameters=bool(self.cfg.get("find_unused_parameters")),
         )
 
@@ -112,8 +109,7 @@ def make_runner(
     wrapper = {"type": "MMDistributedDataParallel"}
     cfg = {key: job.cfg[key] for key in SECTION_NAMES if key in job.cfg} | job.runner_settings
     cfg |= {"work_dir": str(job.work_dir), "model_wrapper_cfg": None if job.sharded else wrapper}
-    if settings.sync_batch_norm and select_device().type == "cuda":
-        cfg["sync_bn"] = "torch"  # wrap_model converts the layers if there are several processes
+    cfg["sync_bn"] = settings.sync_batch_norm  # wrap_model reads it if there are several processes
     if world_size > 1 and not job.sharded and not cfg.get("find_unused_parameters"):
         answers = all_gather_object(has_unused_parameters(job.cfg, job.datasets))
         cfg["find_unused_parameters"] = any(answers)

@@ -204,7 +204,7 @@ class _Trial:
             loss.register_forward_pre_hook(partial(self._inspect_inputs, name))
             for name, loss in module.losses.items()
         ]
-        size = min(NUM_ITEMS, settings.batch_size // settings.micro_batches)
+        size = min(NUM_ITEMS, settings.pass_size)
         for start in range(0, MAX_BATCHES * size, size):
             self.arrays = collate([self.items[start + index] for index in range(size)])
             with wrapper.optim_context(module):

@@ -183,16 +183,6 @@ def test_one_visible_gpu_with_local_rank_3(one_gpu, monkeypatch):
     assert current == [0]
 
 
-def test_sync_batch_norm_keeps_fused_activations(monkeypatch):
-    from timm.layers import BatchNormAct2d
-
-    monkeypatch.setattr(mmengine_runner, "MMDistributedDataParallel", SimpleNamespace)
-    model, x = nn.Sequential(BatchNormAct2d(1)), torch.linspace(-1, 1, 4).view(1, 1, 2, 2)
-    converted = mmengine_runner.wrap_distributed(model, sync_batch_norm=True).module.eval()
-    assert isinstance(converted[0], nn.SyncBatchNorm)
-    torch.testing.assert_close(converted(x), x.relu())
-
-
 def test_peak_memory_is_unknown_without_resource(monkeypatch):
     monkeypatch.setitem(sys.modules, "resource", None)
     steps = StepServer.__new__(StepServer)

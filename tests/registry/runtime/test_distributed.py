@@ -116,7 +116,7 @@ def test_two_ranks_and_then_one_equal_one_process(tmp_path):
     assert two.stdout.count("95 % interval") == 1
     said = two.stderr.splitlines()
     assert len([line for line in said if line.endswith(" for 3 iterations on 2 x cpu")]) == 1
-    assert len([line for line in said if line.startswith("train.sync_batch_norm needs GPUs")]) == 1
+    assert said.count("  steps: 4 items each (2 processes x 2)") == 1
 
 
 @pytest.mark.promise("On CPUs")

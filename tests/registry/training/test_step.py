@@ -1,22 +1,18 @@
 """The optimizer step and the options of the ``train`` section."""
 
-from types import SimpleNamespace
-
 import pytest
 import torch
-from timm.layers import convert_sync_batchnorm
 from torch import nn
 from torch.optim.swa_utils import AveragedModel, get_ema_multi_avg_fn
 
 import zoo
 from components.layers.networks.avgpool_hourglass import AvgpoolHourglass
 from registry import ConfigError, load_config
-from registry.config.sections import Train
 from registry.io import checkpoint
-from registry.training.engine import mmengine_runner
 from registry.training.optim.optimizer import describe_trained_losses
 from registry.training.runner import train
 from registry.training.step import ClippingOptimWrapper, TrainModule
+from registry.training.sync_batch_norm import synchronize_batch_norm
 from tests.support.runs import write_config
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
@@ -114,38 +110,13 @@ def test_the_work_directory_holds_only_our_files(tmp_path):
     assert names == files
 
 
-@pytest.mark.parametrize(
-    ("asked", "cuda", "expected"), [(True, True, "torch"), (True, False, None), (False, True, None)]
-)
-def test_synchronised_batch_norm_is_asked_for_on_gpus_alone(
-    asked, cuda, expected, monkeypatch, tmp_path
-):
-    monkeypatch.setattr(
-        mmengine_runner, "select_device", lambda: torch.device("cuda" if cuda else "cpu")
-    )
-    rest = {"rank": 1, "message_hub": None, "logger": SimpleNamespace(handlers=[])}
-    monkeypatch.setattr(
-        mmengine_runner, "_QuietRunner", lambda **given: SimpleNamespace(**rest, **given)
-    )
-    settings = Train(iterations=1, batch_size=1, lr=1.0, sync_batch_norm=asked)
-    pipeline = SimpleNamespace(pipeline=None)
-    job = SimpleNamespace(settings=settings, module=pipeline, work_dir=tmp_path, sharded=False)
-    job.cfg, job.runner_settings, job.progress = {}, {"find_unused_parameters": True}, None
-    optimizer = torch.optim.SGD([torch.zeros(1)])
-    made = mmengine_runner.make_runner(job, optimizer, loader=[], hooks=[], world_size=2)
-    assert made.launcher == "pytorch"
-    assert made.cfg.get("sync_bn") == expected
-
-
 def test_conversion_to_synchronised_batch_norm_keeps_what_was_made_before():
-    """The order of a run: averaged weights, then optimizer, then timm's conversion."""
+    """The order of a run: averaged weights, then optimizer, then the conversion."""
     torch.manual_seed(0)
     net = AvgpoolHourglass(inputs=3, width=2, max_width=4, depth=2)
     average = AveragedModel(net, multi_avg_fn=get_ema_multi_avg_fn(0.75))
     parameters, names = list(net.parameters()), list(net.state_dict())
-    net = convert_sync_batchnorm(net)
-    norms = [type(m) for m in net.modules() if isinstance(m, nn.modules.batchnorm._BatchNorm)]
-    assert norms == [nn.SyncBatchNorm] * 4
+    synchronize_batch_norm(net)
     assert list(net.state_dict()) == names
     assert all(a is b for a, b in zip(parameters, net.parameters()))
     average.update_parameters(net)

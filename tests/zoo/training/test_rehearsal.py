@@ -18,12 +18,12 @@ from zoo.training.rehearsal import describe_speed, rehearsal_config
 NO_DOWNLOAD = {"losses.perceptual.weights": "random"}
 
 
-@pytest.mark.parametrize("name", ["keypointgan_h36m", "factorized_bbc"])
-def test_the_model_its_losses_and_its_batch_are_the_published_ones(name):
+@pytest.mark.parametrize(("name", "total"), [("keypointgan_h36m", 16), ("factorized_bbc", 128)])
+def test_the_model_its_losses_and_its_batch_are_the_published_ones(name, total):
     cfg = load_config(name, NO_DOWNLOAD)
     short = rehearsal_config(cfg, None)
     assert (short["model"], short["losses"]) == (cfg["model"], cfg["losses"])
-    assert short["train"]["batch_size"] == 16
+    assert (short["train"]["batch_size"], short["train"]["total_batch_size"]) == (16, total)
     assert short["data"]["train"]["image_size"] == 128
     for each in (short, *short.get("origins", {}).values()):
         assert each["train"]["iterations"] == 200
