@@ -32,6 +32,7 @@ data = dict(
         gaps=(1, 4, 16),
         flow="data/vox_flow",
         stride=4,
+        id_sampling=True,
         frame_dataset=dict(
             type="datasets/frames", root="data/vox", split="train", image_size=_base_.image_size
         ),

@@ -24,6 +24,7 @@ from registry.data.map_style import MapStyleDataset
 from registry.protocols import ClipDataset, FlowEstimator
 from registry.roles import DATASETS
 from registry.runtime.progress import track_progress
+from registry.signatures import call_optional
 
 MAX_KEPT_BYTES = 2**26  # of estimated flow, which a short run would otherwise compute many times
 FLOW_BYTES_PER_PIXEL = 8
@@ -47,6 +48,9 @@ class FlowPairs(MapStyleDataset):
         stride: side in pixels of the squares over which flow is averaged.
         moving_share: use only this share of each clip's frames as targets, those that differ most
             from their source. Landmarks learn little from a subject at rest.
+        id_sampling: one item per identity, so that people with much footage do not dominate; one
+            of its clips is drawn, and then a target. A clip that `frame_dataset.identities()` gives
+            no identity is one of its own.
 
     Raises:
         FileNotFoundError: the folder lacks the flow of some or all clips.
@@ -55,6 +59,7 @@ class FlowPairs(MapStyleDataset):
     """
 
     _targets: list[tuple[int, int]] | None = None  # clip and frame of each item; None for all
+    _identity_clips: list[list[int]] | None = None  # the clips of each item, with id_sampling
 
     def __init__(
         self,
@@ -64,6 +69,7 @@ class FlowPairs(MapStyleDataset):
         flow: str | FlowEstimator = "exact",
         stride: int = 1,
         moving_share: float = 1.0,
+        id_sampling: bool = False,
     ) -> None:
         self.frame_dataset, self.gaps, self.stride = frame_dataset, tuple(gaps), stride
         check_minima("datasets/flow_pairs", gaps=(min(gaps, default=0), 1))
@@ -111,9 +117,27 @@ class FlowPairs(MapStyleDataset):
                 for clip, (_, frames) in enumerate(measured)
                 for t in self._select_moving(frames, moving_share)
             ]
+            self._ends = np.cumsum(np.bincount([clip for clip, _ in self._targets]))
+        if id_sampling:
+            self._identity_clips = self._group_clips([name for name, _ in clips])
 
     def __len__(self) -> int:
-        return int(self._ends[-1]) if self._targets is None else len(self._targets)
+        return int(self._ends[-1]) if self._identity_clips is None else len(self._identity_clips)
+
+    def _group_clips(self, names: list[str]) -> list[list[int]]:
+        """Return the used clips of each identity, given the names of all clips."""
+        identities = dict(zip(names, call_optional(self.frame_dataset, "identities") or ()))
+        groups: dict[str, list[int]] = {}
+        for clip, (name, _) in enumerate(self.clips):
+            groups.setdefault(identities.get(name) or name, []).append(clip)
+        return list(groups.values())
+
+    def _draw_target(self, index: int, rng: np.random.Generator) -> tuple[int, int]:
+        """Return the clip of an item's target, and its position there."""
+        if self._identity_clips is not None:
+            clip = int(rng.choice(self._identity_clips[index]))
+            index = int(rng.integers(self._ends[clip - 1] if clip else 0, self._ends[clip]))
+        return self._locate(index)
 
     def _select_moving(self, frames: range, share: float) -> list[int]:
         """Return the positions of those frames of a clip that differ most from their source."""
@@ -154,20 +178,22 @@ class FlowPairs(MapStyleDataset):
 
     def keypoints(self, index: int) -> NDArray[np.float32] | None:
         """Return the target's keypoints (J, 2), or None."""
-        clip, t = self._locate(index)
-        if not self._has_keypoints:
+        if not self._has_keypoints or self._identity_clips is not None:
             return None
+        clip, t = self._locate(index)
         return self.frame_dataset.keypoints(self.clips[clip][1][t])
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return frame `index` of all clips, a source at a gap that `rng` draws, and their flow.
+
+        With `id_sampling`, `index` is an identity, and `rng` also draws the target.
 
         Shapes: target, source (H, W, 3) uint8 RGB; flow (H / stride, W / stride, 2) float32, the
             displacement of each pixel from target to source, (x, y) in normalized units; size
             (2,) float32, width and height of the target in original pixels; name
             "<clip>/<number of the target in it>".
         """
-        clip, t = self._locate(index)
+        clip, t = self._draw_target(index, rng)
         name, frames = self.clips[clip]
         candidates = [(gap, partner_frame(t, len(frames), gap)) for gap in self.gaps]
         valid = [(gap, source_t) for gap, source_t in candidates if source_t is not None]

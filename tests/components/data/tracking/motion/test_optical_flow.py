@@ -20,6 +20,7 @@ import registry
 from components.data.tracking.motion import precompute_flow
 from components.data.tracking.motion.optical_flow import dis_flow, downsample_flow, partner_frame
 from components.datasets.flow_pairs import FlowPairs
+from components.datasets.frames import Frames
 from components.datasets.puppets import Puppets
 from components.datasets.standin import StandIn
 from components.layers.pretrained.raft import Raft
@@ -702,6 +703,25 @@ def test_prepare_refuses_what_it_cannot_do(prepare, monkeypatch):
     assert_refused(prepare(), "not enough disk space. Use a larger data.train.stride")
 
 
+@pytest.mark.parametrize("moving_share", [1.0, 0.5])
+def test_an_identity_is_drawn_first_and_then_one_of_its_clips(moving_share, tmp_path):
+    lengths = {"ann#long": 16, "ann#short": 2, "ann#still": 1, "bob#only": 4, "cat#still": 1}
+    for name, length in lengths.items():
+        (tmp_path / name).mkdir()
+        for t in range(length):
+            cv2.imwrite(str(tmp_path / name / f"{t:02d}.png"), np.full((32, 32, 3), t, np.uint8))
+    frames = Frames(root=str(tmp_path), image_size=32)
+    options = {"gaps": (1,), "flow": "dis", "moving_share": moving_share}
+    pairs = FlowPairs(frame_dataset=frames, id_sampling=True, **options)
+    items = SeededDataset(pairs, None, None, seed=0)
+    names = [items[index]["name"] for index in range(600)]
+    clips = [name.partition("/")[0] for name in names]
+    shares = {clip: clips.count(clip) / len(clips) for clip in set(clips)}
+    assert shares == pytest.approx({"ann#long": 0.25, "ann#short": 0.25, "bob#only": 0.5}, abs=0.05)
+    assert len(set(names)) == moving_share * (16 + 2 + 4)
+    assert pairs.keypoints(0) is None
+
+
 # configs
 
 
@@ -711,6 +731,7 @@ def test_a_config_with_flow_is_its_base_plus_losses_of_lee_et_al():
         flow["losses"].pop(name) for name in list(flow["losses"]) if name not in plain["losses"]
     ]
     assert [loss["type"] for loss in more] == ["losses/flow_agreement", "losses/landmark_features"]
+    assert flow["data"]["train"]["id_sampling"] is plain["data"]["train"]["id_sampling"] is True
     assert flow["data"].pop("train")["type"] == "datasets/flow_pairs"
     plain["data"].pop("train")
     for cfg in (plain, flow):  # a flip in time would need the flow back
