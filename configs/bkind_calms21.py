@@ -67,4 +67,5 @@ train = dict(
     lr=1e-4,
     weight_decay=1e-4,
     checkpoint_every=5000,
+    cudnn_benchmark=True,
 )

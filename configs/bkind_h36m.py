@@ -80,6 +80,7 @@ train = dict(
     lr=1e-4,
     weight_decay=1e-4,
     checkpoint_every=5000,
+    cudnn_benchmark=True,
 )
 evaluate = dict(
     metrics=dict(regression=dict(type="metrics/regression", origin="corner")),

@@ -98,6 +98,7 @@ train = dict(
     lr=1e-4,
     weight_decay=5e-6,
     checkpoint_every=5000,
+    cudnn_benchmark=True,
 )
 evaluate = dict(
     metrics=dict(

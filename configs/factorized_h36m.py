@@ -100,6 +100,7 @@ train = dict(
     weight_decay=5e-6,
     clip=1.0,
     checkpoint_every=5000,
+    cudnn_benchmark=True,
 )
 evaluate = dict(
     metrics=dict(

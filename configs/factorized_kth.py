@@ -93,6 +93,7 @@ train = dict(
     clip=1.0,
     checkpoint_every=5000,
     groups=dict(image_critic=dict(weight_decay=0.0)),
+    cudnn_benchmark=True,
 )
 evaluate = dict(
     metrics=dict(

@@ -48,6 +48,7 @@ train = dict(
     clip=1.0,
     checkpoint_every=5000,
     lr_factors=((300_000, 1.0), (300_000, 0.2), (400_000, 0.2)),
+    cudnn_benchmark=True,
 )
 evaluate = dict(
     metrics=dict(

@@ -130,6 +130,7 @@ train = dict(
     clip=1.0,
     checkpoint_every=5000,
     init=dict(pipeline="keypointgan_voxceleb2"),
+    cudnn_benchmark=True,
 )
 evaluate = dict(
     metrics=dict(

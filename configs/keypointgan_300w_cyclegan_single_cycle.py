@@ -121,6 +121,7 @@ train = dict(
     clip=1.0,
     checkpoint_every=5000,
     init=dict(pipeline="keypointgan_voxceleb2_cyclegan_single_cycle"),
+    cudnn_benchmark=True,
 )
 evaluate = dict(
     metrics=dict(direct=dict(type="metrics/keypoint_error", normaliser="eyes", eyes=(36, 45))),

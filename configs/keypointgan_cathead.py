@@ -102,6 +102,7 @@ train = dict(
     clip=1.0,
     checkpoint_every=5000,
     init=dict(bottleneck="keypointgan_cathead_regressor"),
+    cudnn_benchmark=True,
 )
 evaluate = dict(
     metrics=dict(direct=dict(type="metrics/keypoint_error", normaliser="eyes", eyes=(0, 1))),

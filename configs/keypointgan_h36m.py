@@ -114,6 +114,7 @@ train = dict(
         bottleneck="keypointgan_h36m_regressor",
         reference_bottleneck="keypointgan_h36m_regressor:bottleneck",
     ),
+    cudnn_benchmark=True,
 )
 evaluate = dict(
     metrics=dict(

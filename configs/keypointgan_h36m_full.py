@@ -116,6 +116,7 @@ train = dict(
         bottleneck="keypointgan_h36m_full_regressor",
         reference_bottleneck="keypointgan_h36m_full_regressor:bottleneck",
     ),
+    cudnn_benchmark=True,
 )
 evaluate = dict(
     metrics=dict(

@@ -107,6 +107,7 @@ train = dict(
         bottleneck="keypointgan_h36m_text_regressor",
         reference_bottleneck="keypointgan_h36m_text_regressor:bottleneck",
     ),
+    cudnn_benchmark=True,
 )
 evaluate = dict(
     metrics=dict(

@@ -69,4 +69,5 @@ train = dict(
     betas=(0.5, 0.999),
     clip=1.0,
     checkpoint_every=5000,
+    cudnn_benchmark=True,
 )

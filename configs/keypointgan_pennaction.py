@@ -110,4 +110,5 @@ train = dict(
         bottleneck="keypointgan_pennaction_regressor",
         reference_bottleneck="keypointgan_pennaction_regressor:bottleneck",
     ),
+    cudnn_benchmark=True,
 )

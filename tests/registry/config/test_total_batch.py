@@ -17,7 +17,7 @@ SIZE, TOTAL = "train.batch_size", "train.total_batch_size"
 
 
 @pytest.mark.slow
-def test_published_recipes_state_a_total_and_no_other_config_inherits_one():
+def test_published_recipes_state_total_and_benchmark_and_no_other_config_inherits_them():
     entries = json.loads((ROOT / "zoo/index.json").read_text("utf-8"))["entries"]
     configs = {file.stem: read_config(file, {}) for file in SHIPPED_CONFIG_DIR.glob("*.py")}
     rows = [name for name, row in entries.items() if row["kind"] in ("paper", "ablation")]
@@ -32,6 +32,10 @@ def test_published_recipes_state_a_total_and_no_other_config_inherits_one():
         is_on_two = name.startswith(("fomm_vox", "fomm_taichi", "fomm_nemo"))
         gpus = 8 if name.startswith("factorized") else 2 if is_on_two else 1
         assert total == gpus * size, name
+    # the official code of these methods turns it on
+    timed = ("bkind", "factorized", "hourglass", "keypointgan")
+    benchmarked = {name for name, cfg in configs.items() if cfg["train"].get("cudnn_benchmark")}
+    assert benchmarked == {name for name in published if name.startswith(timed)}
     papers = {"keypointgan_h36m": 16, PAPER: 128, "fomm_vox": 40, "fomm_taichi": 30, "imm_bbc": 50}
     assert {name: sizes[name][1] for name in papers} == papers
 

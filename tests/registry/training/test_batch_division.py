@@ -26,7 +26,7 @@ NARROW_BBC |= {"data.train": PUPPETS, "data.fit": None, "data.test": None, "data
 NARROW_BBC |= {"losses.perceptual.weights": "random", "losses.perceptual.tap_weights": (0.03, 1.0)}
 NARROW_BBC |= {"losses.perceptual.taps": ("conv1_1", "input")}
 SMALL = {"image_size": 32, "width": 4, "data.train.clips": 2, "train.amp": False, **QUIET}
-SMALL |= {"train.lr_factors": ()}
+SMALL |= {"train.lr_factors": (), "data.transforms": []}
 LOG_ROUNDING = 1.5e-6  # losses are logged with six decimals
 # In float32, Adam turns the rounding noise of idle biases into whole steps.
 TRAIN_IN_FLOAT64 = """
