@@ -76,9 +76,11 @@ data = dict(
 train = dict(
     iterations=200_000,
     batch_size=32,
+    total_batch_size=32,
     lr=1e-4,
     weight_decay=1e-4,
     checkpoint_every=5000,
+    cudnn_benchmark=True,
 )
 evaluate = dict(
     metrics=dict(regression=dict(type="metrics/regression", origin="corner")),

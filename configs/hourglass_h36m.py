@@ -43,10 +43,12 @@ data = dict(
 train = dict(
     iterations=400_000,
     batch_size=16,
+    total_batch_size=16,
     lr=2.5e-4,
     clip=1.0,
     checkpoint_every=5000,
     lr_factors=((300_000, 1.0), (300_000, 0.2), (400_000, 0.2)),
+    cudnn_benchmark=True,
 )
 evaluate = dict(
     metrics=dict(

@@ -127,11 +127,13 @@ data = dict(
 train = dict(
     iterations=20_000,
     batch_size=16,
+    total_batch_size=16,
     lr=2e-4,
     betas=(0.5, 0.999),
     clip=1.0,
     checkpoint_every=5000,
     init=dict(pipeline="keypointgan_voxceleb2_cyclegan"),
+    cudnn_benchmark=True,
 )
 evaluate = dict(
     metrics=dict(direct=dict(type="metrics/keypoint_error", normaliser="eyes", eyes=(36, 45))),

@@ -107,6 +107,7 @@ data = dict(
 train = dict(
     iterations=400_000,
     batch_size=16,
+    total_batch_size=16,
     lr=2e-4,
     betas=(0.5, 0.999),
     clip=1.0,
@@ -115,6 +116,7 @@ train = dict(
         bottleneck="keypointgan_h36m_full_regressor",
         reference_bottleneck="keypointgan_h36m_full_regressor:bottleneck",
     ),
+    cudnn_benchmark=True,
 )
 evaluate = dict(
     metrics=dict(

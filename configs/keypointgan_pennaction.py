@@ -101,6 +101,7 @@ data = dict(
 train = dict(
     iterations=200_000,
     batch_size=16,
+    total_batch_size=16,
     lr=2e-4,
     betas=(0.5, 0.999),
     clip=1.0,
@@ -109,4 +110,5 @@ train = dict(
         bottleneck="keypointgan_pennaction_regressor",
         reference_bottleneck="keypointgan_pennaction_regressor:bottleneck",
     ),
+    cudnn_benchmark=True,
 )

@@ -107,11 +107,13 @@ data = dict(
 train = dict(
     iterations=400_000,
     batch_size=16,
+    total_batch_size=16,
     lr=2e-4,
     betas=(0.5, 0.999),
     clip=1.0,
     checkpoint_every=5000,
     init=dict(bottleneck="keypointgan_multipie_regressor"),
+    cudnn_benchmark=True,
 )
 evaluate = dict(
     metrics=dict(direct=dict(type="metrics/keypoint_error", normaliser="eyes", eyes=(36, 45))),

@@ -97,7 +97,7 @@ def _count_items(name: str) -> int:
     """Return the number of items in all batches of a config's training."""
     settings = parse_section(load_config(name), "train")
     return int(
-        settings.iterations * (getattr(settings, "total_batch_size", None) or settings.batch_size)
+        settings.iterations * (settings.total_batch_size or settings.batch_size)
     )
 
 
