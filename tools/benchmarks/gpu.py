@@ -96,9 +96,7 @@ def measure_steps(device: str, rounds: int, options: Mapping[str, Any]) -> Itera
 def _count_items(name: str) -> int:
     """Return the number of items in all batches of a config's training."""
     settings = parse_section(load_config(name), "train")
-    return int(
-        settings.iterations * (settings.total_batch_size or settings.batch_size)
-    )
+    return int(settings.iterations * (settings.total_batch_size or settings.batch_size))
 
 
 def _start_server(name: str, options: Mapping[str, Any], device: str) -> Result:
