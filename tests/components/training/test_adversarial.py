@@ -150,6 +150,19 @@ def test_history_returns_fakes_until_full_and_then_swaps_about_half():
     assert 0.42 < swapped / 800 < 0.58
 
 
+def test_a_batch_that_overflows_the_history_is_exchanged_only_with_earlier_ones():
+    torch.manual_seed(0)
+    replayed = set()
+    for _ in range(40):
+        history = ImagePool(size=4, shape=(1, 1, 1))
+        history(torch.tensor([1.0, 2, 3]).view(3, 1, 1, 1))
+        out = history(torch.tensor([4.0, 5, 6]).view(3, 1, 1, 1)).flatten().tolist()
+        assert out[0] == history.pool[3] == 4
+        assert sorted([*out[1:], *history.pool.flatten().tolist()]) == [1, 2, 3, 4, 5, 6]
+        replayed.update(out[1:])
+    assert replayed == {1, 2, 3, 5, 6}
+
+
 def test_history_is_part_of_the_state():
     torch.manual_seed(0)
     history = ImagePool(size=4, shape=(1, 2, 2))
@@ -198,7 +211,8 @@ def test_the_image_critic_of_prior_poses_has_a_pool():
         outputs.append([pipeline(batch).image_critic.fake[0] for _ in range(4)])
     assert pipeline.prior_image_history.pool.shape == (4, 6, 64, 64)
     assert int(pipeline.prior_image_history.filled) == 4
-    assert torch.equal(pipeline.prior_image_history.pool[:2, 3:], image)
+    for source in pipeline.prior_image_history.pool[:, 3:]:
+        assert any(torch.equal(source, each) for each in image)
     # the first two batches fill it and go through as they are
     assert all(map(torch.equal, outputs[0][:2], outputs[1][:2]))
     assert build(node).prior_image_history is None
