@@ -6,6 +6,7 @@ Functions that take ``patch`` run in the simulation's process.
 import io
 import json
 import math
+import os
 import runpy
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -21,6 +22,7 @@ from PIL import Image
 import zoo
 from components.data.media.video_writer import write_video
 from components.data.store.reader import FrameStore
+from components.data.tracking.students import rounds
 from components.encoders.pretrained import Pretrained
 from components.hooks import progress, summary
 from components.losses.redraw import Redraw
@@ -28,7 +30,9 @@ from registry import load_config
 from registry.build import build
 from registry.data import out_of_distribution
 from registry.data.feature_cache import FeatureCache, use_feature_cache
+from registry.errors import ConfigError
 from registry.io import checkpoint
+from registry.runtime.workers import open_pool
 from registry.training.engine.mmengine_runner import wrap_distributed
 from registry.training.job import Job
 from registry.training.runner import train, train_and_evaluate
@@ -36,7 +40,7 @@ from tests.components.data.tracking.subjects.test_tracked import install_stand_i
 from tests.project.test_configs import QUICK, data, small  # noqa: F401  data is a fixture
 from tests.support.cases import sweep
 from tests.support.paths import ROOT
-from tests.support.runs import CONFIG, SHORTEST, read_losses, write_config
+from tests.support.runs import CONFIG, SHORTEST, free_port, read_losses, write_config
 from tests.support.simulated_gpu import Refused, SimulatedGpus, tensors
 from tests.support.simulated_gpu.machine import GPU_NAME
 from tests.support.tiny import flow, students
@@ -382,6 +386,52 @@ def test_fit_with_two_animals_and_their_prediction(gpus, tmp_path):
     options = [*test_fit.SMALL_ARGS, "model.feature_encoder=none"]
     on_second_gpu(gpus, tmp_path, "fit", "set", "--out", "run", *options)
     on_second_gpu(gpus, tmp_path, "predict", "run", "clip.mp4", "--out", "results")
+
+
+FEW_ITEMS = {"evaluate.max_items": 4, "evaluate.fit_items": 20, "evaluate.batch_size": 2}
+
+
+def train_and_score_as_rank(rank, port, config):
+    """Return the refusal of a training, the scores, and the GPUs that have computed them."""
+    os.environ.update(RANK=str(rank), LOCAL_RANK=str(rank), WORLD_SIZE="2")
+    os.environ.update(MASTER_ADDR="127.0.0.1", MASTER_PORT=port)
+    scores = zoo.evaluate("factorized-puppets", options=FEW_ITEMS, launcher="pytorch")
+    with pytest.raises(ConfigError) as refusal:
+        zoo.train(config, work_dir=config.with_name("run"), launcher="pytorch")
+    return str(refusal.value), [row["value"] for row in scores], list(tensors.record.operations)
+
+
+def as_two_ranks(patch, config):
+    with open_pool(2) as pool:
+        return list(pool.map(train_and_score_as_rank, range(2), [free_port()] * 2, [config] * 2))
+
+
+@pytest.mark.exhaustive  # test_nccl_start.py has this with pretended GPUs
+def test_two_processes_share_a_gpu_to_evaluate_but_not_to_train(gpus, tmp_path):
+    first, second = gpus.run(as_two_ranks, write_config(tmp_path, text=SHORTEST)).result
+    for refusal, _, used in first, second:
+        assert "share 1 GPU, but training needs one for each" in refusal
+        assert used == [0]
+    alone = zoo.evaluate("factorized-puppets", options=FEW_ITEMS, device="cpu")
+    assert first[1] == pytest.approx([row["value"] for row in alone], rel=1e-3)
+    assert not (tmp_path / "run").exists()
+
+
+def name_gpu_of_student(cfg, folder, device):
+    """Stands in for a student's training, in the process that would do it."""
+    raise LookupError(str(torch.ones(1, device=device).device))
+
+
+def teach_under_a_launcher(patch, folder):
+    patch.setattr(torch.distributed, "is_initialized", lambda: True)
+    patch.setattr(rounds, "_train_apart", name_gpu_of_student)
+    with torch.cuda.device(1):  # as the second process of a launcher has chosen
+        rounds._train({}, folder)
+
+
+def test_a_student_trains_on_the_gpu_of_its_process(gpus, tmp_path):
+    with pytest.raises(LookupError, match="cuda:1"):
+        gpus.run(teach_under_a_launcher, tmp_path, gpus=2)
 
 
 def predict_with_four_threads(patch, *args):

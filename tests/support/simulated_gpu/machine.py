@@ -53,6 +53,7 @@ def _answer_queries(driver):
     cuda._exchange_device = cuda._maybe_exchange_device = exchange_device
     cuda.synchronize = synchronize
     properties = SimpleNamespace(name=GPU_NAME, major=8, minor=0, total_memory=MEMORY_BYTES)
+    properties.uuid = "GPU-0"  # all are alike, so processes never get as far as NCCL
     answers = {
         "_lazy_init": None,
         "is_available": True,

@@ -94,8 +94,11 @@ def _train(cfg: Mapping[str, Any], folder: Path) -> Observer:
     if not file.is_file() or checkpoint.load(file)["iteration"] < cfg["train"]["iterations"]:
         if dist.is_available() and dist.is_initialized():
             # The other processes of the launcher have their own recordings, and must not join in.
+            device = select_device()
+            if device == torch.device("cuda"):  # in a new process, that would be the first GPU
+                device = torch.device("cuda", torch.cuda.current_device())
             with open_pool(1) as pool:
-                pool.submit(_train_apart, cfg, folder, str(select_device())).result()
+                pool.submit(_train_apart, cfg, folder, str(device)).result()
         else:
             _run(cfg, folder, None)
     student = build_model(cfg, to_fill=True)
