@@ -269,9 +269,10 @@ def _find_peer_failure(error: Exception) -> Exception | None:
 def _report_error(error: BaseException, message: str, code: int) -> CommandResult:
     if message.startswith("Caught "):  # a loader process's traceback, which ends with the error
         message = message.strip().splitlines()[-1].partition(": ")[2]
-    if not isinstance(error, NoWeightsError):  # which lists the ways to get weights, one per line
-        message = " ".join(message.split())
-    message = message if len(message) <= 2000 else f"{message[:2000]} ..."
+    # these list the ways to get weights, or what is missing, one per line
+    is_list = isinstance(error, NoWeightsError) or getattr(error, "is_list", False)
+    lines = message.split("\n") if is_list else [" ".join(message.split())]
+    message = "\n".join(line if len(line) <= 2000 else f"{line[:2000]} ..." for line in lines)
     for line in (message if code > 128 else f"error: {message}").split("\n"):
         notice(line)
     details = {"class": type(error).__name__, "message": message, "exit_code": code}
