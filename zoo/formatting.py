@@ -2,7 +2,7 @@
 
 import dataclasses
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 
@@ -11,6 +11,29 @@ def format_number(value: Any) -> str:
     if value is None:
         return ""
     return f"{value:.4g}" if isinstance(value, float) else str(value)
+
+
+def format_mean_and_range(values: Sequence[float]) -> str:
+    """Format the mean of values and, if they differ, their range; '' for none."""
+    if not values:
+        return ""
+    mean = format_number(sum(values) / len(values))
+    if min(values) == max(values):
+        return mean
+    return f"{mean} ({format_number(min(values))} .. {format_number(max(values))})"
+
+
+def format_duration(seconds: float) -> str:
+    """Return a long time in minutes, hours or days.
+
+    Example:
+        >>> format_duration(100), format_duration(5400), format_duration(864_000)
+        ('2 minutes', '1.5 hours', '10.0 days')
+    """
+    hours = seconds / 3600
+    if hours < 1:
+        return f"{round(seconds / 60)} minutes" if seconds >= 90 else "a minute"
+    return f"{hours / 24:.1f} days" if hours > 48 else f"{hours:.1f} hours"
 
 
 def format_apart(first: float, second: float) -> tuple[str, str]:

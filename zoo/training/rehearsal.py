@@ -29,12 +29,15 @@ from registry.runtime.progress import write_line
 from registry.training.job import Job
 from registry.training.trial.dry_run import dry_run
 from zoo.errors import ZooError
+from zoo.formatting import format_duration
 from zoo.models.publishing.package_run import package_run
 from zoo.models.pull import UNKNOWN_LICENSE
 from zoo.package.reader import check_publishable, open_package
 
 ITERATIONS, LOG_EVERY, PANELS_EVERY = 200, 5, 50
 FRAMES_PER_CLIP = 40
+PRIOR_POSES = 2000
+FLOW_PAIRS = "datasets/flow_pairs"
 SCORED_CLIPS = {"fit": 12, "test": 4}
 SCORED_FRAMES_PER_CLIP = 8
 # Joints of datasets, and the nearest ones of a figure, whatever their side.
@@ -58,34 +61,51 @@ def rehearsal_config(
     """Return a resolved config with other data and few steps, but the same model, losses and batch.
 
     The configs that it starts from are changed alike. A prior that a dataset of people would
-    provide is replaced by the poses of figures, and the metrics score a few figures.
+    provide, or whose file is missing, is replaced by the poses of figures. So are the labels of
+    such a dataset, and the metrics score a few figures.
 
     Args:
-        cfg: resolved config that learns from pairs of frames.
+        cfg: resolved config that learns from pairs of frames, or from a benchmark's labels.
         clips: a video, a folder or a prepared set; None for generated figures.
         iterations: the most steps of each run.
 
     Raises:
-        ConfigError: the config learns from labels or from sequences.
+        ConfigError: the config learns from the user's labels or from sequences.
     """
     short, data = copy.deepcopy(dict(cfg)), cfg.get("data", {})
-    if data.get("annotated") or "frame_dataset" in data.get("train", {}) or "data" not in cfg:
+    train = data.get("train") or {}
+    has_flow = train.get("type") == FLOW_PAIRS
+    train = train["frame_dataset"] if has_flow else train
+    labels = _keypoint_names(train, "data.train") if data.get("annotated") and not clips else ()
+    if (data.get("annotated") and not labels) or "frame_dataset" in train or "data" not in cfg:
         raise ConfigError(
             "--rehearse is for configs that learn from pairs of unlabelled frames, and not from "
             "labels, sequences or tracks. For a short run of this one on "
             "its own data, give --cfg-options train.iterations=20."
         )
-    size = data.get("train", {}).get("image_size") or cfg.get("image_size", 128)
+    size = train.get("image_size") or cfg.get("image_size", 128)
     figures = {"type": "datasets/figures", "image_size": size, "figures": (1, 1)}
     new = {key: data[key] for key in ("transforms", "train_size", "views") if key in data}
     new["workers"] = data.get("workers", 0)  # all of them, to show if the memory has room for them
-    if data.get("train"):
+    if train:
         frames = {"type": "datasets/frames", "root": str(clips), "image_size": size}
         new["train"] = frames if clips else {**figures, "frames_per_clip": FRAMES_PER_CLIP}
+    if labels:
+        new["train"] |= {"keypoints": _figure_joints(labels), "label_hidden": True}
+        new["annotated"] = True
+        short.setdefault("keypoint_names", list(labels))
+    if has_flow:  # stored flow is of other frames
+        new["train"] = {**data["train"], "frame_dataset": new["train"], "flow": "dis"}
     if prior := data.get("prior"):
-        names = getattr(resolve(prior["type"], "data.prior"), "keypoint_names", ())
-        drawn = {**figures, "split": "prior", "clips": 2000, "keypoints": _figure_joints(names)}
+        names = _keypoint_names(prior, "data.prior")
+        joints = _figure_joints(names)
+        if not names and _is_missing_benchmark(prior) and "num_landmarks" in cfg:
+            joints = _repeat_joints(cfg["num_landmarks"])
+            names = [f"point_{index}" for index in range(len(joints))]
+        count = max(PRIOR_POSES, data.get("prior_size") or 0)
+        drawn = {**figures, "split": "prior", "clips": count, "keypoints": joints}
         new["prior"] = drawn if names else prior
+        new |= {"prior_size": data["prior_size"]} if "prior_size" in data else {}
         if names:  # a package needs distinct names, and the figure's joints repeat
             short.setdefault("keypoint_names", list(names))
     short["data"] = new
@@ -150,8 +170,7 @@ def describe_speed(records: Sequence[Mapping[str, Any]], iterations: int) -> lis
     times = [row["seconds_per_iteration"] for row in records if "seconds_per_iteration" in row]
     if not times:
         return []
-    hours = median(times) * iterations / 3600
-    total = f"{hours / 24:.1f} days" if hours > 48 else f"{hours:.1f} hours"
+    total = format_duration(median(times) * iterations)
     return [
         f"rehearsal: a step took {median(times):.3g} s, so the {iterations:,} steps of the real "
         f"run would take {total} on this device"
@@ -175,8 +194,7 @@ def _rehearsed_metrics(cfg: Mapping[str, Any]) -> dict[str, Any]:
 def _scored_joints(cfg: Mapping[str, Any]) -> list[str]:
     """Return joints of a figure for the test set's keypoints: the same ones, or else as many."""
     joints = read_skeleton("person", {}).names
-    names = getattr(resolve(cfg["data"]["test"]["type"], "data.test"), "keypoint_names", ())
-    names = names if isinstance(names, Sequence) else ()  # else only its files know them
+    names = _keypoint_names(cfg["data"]["test"], "data.test")
     if names and set(_figure_joints(names)) <= set(joints):
         return _figure_joints(names)
     count = len(names) or cfg.get("num_keypoints") or cfg.get("num_landmarks", len(joints))
@@ -187,7 +205,23 @@ def _scored_joints(cfg: Mapping[str, Any]) -> list[str]:
         for key in ("keypoints", "eyes", "reference", "flip_pairs"):
             if node.get(key):
                 count = max(count, 1 + int(np.hstack(node[key]).max()))
-    return list(islice(cycle(joints), count))
+    return _repeat_joints(count)
+
+
+def _repeat_joints(count: int) -> list[str]:
+    return list(islice(cycle(read_skeleton("person", {}).names), count))
+
+
+def _keypoint_names(dataset: Mapping[str, Any], key: str) -> Sequence[str]:
+    """Return the names of a dataset's keypoints; none if only its files know them."""
+    names = getattr(resolve(dataset["type"], key), "keypoint_names", ()) if dataset else ()
+    return names if isinstance(names, Sequence) else ()
+
+
+def _is_missing_benchmark(prior: Mapping[str, Any]) -> bool:
+    """Return whether a prior is the split of a prepared set that is not there."""
+    source = prior.get("source")
+    return bool(prior.get("split")) and isinstance(source, str) and not Path(source).exists()
 
 
 def _figure_joints(names: Sequence[str]) -> list[str]:
