@@ -13,12 +13,18 @@ it instead of --minutes. To give a KEY to one config only, write CONFIG:KEY.
 The output folder gets compare.html with scores, baselines, paired differences
 and a panel of each run. Repeat the command after an interruption: finished runs
 are kept.
+
+`compare --table factorized:2 --seeds 3` trains the rows of a paper's table at
+their full length, and prints their scores beside the published ones. It first
+names all data that are missing, and estimates the hours on this device. A KEY
+then applies to each row that has it. With --rehearse, each row takes 200 steps
+on generated figures, in the folder rehearsal/ of the output folder.
 """
 
 from collections.abc import Sequence
 from typing import Any
 
-from zoo.cli.output import CommandResult, add_out_folder, add_shared, notice, terminal_width
+from zoo.cli.output import CommandResult, add_shared, notice, terminal_width
 from zoo.cli.parser import Parser
 
 
@@ -29,6 +35,8 @@ def arguments(parser: Parser) -> None:
         "names or files of configs (default: the three papers' methods)",
         dest="configs",
     )
+    parser.add("--table PAPER:N", "train the rows of this table of a paper, instead of CONFIG")
+    parser.add("--rehearse", "try --table with short runs on generated figures")
     parser.add("--data DATA", "a prepared set, video, folder or config with the data of all runs")
     parser.add(
         "--labels FILE",
@@ -51,7 +59,7 @@ def arguments(parser: Parser) -> None:
         "also train each config with each of these changes alone, for the same steps",
         dest="switches",
     )
-    parser.add("--minutes MINUTES", "training time per run (default: 10)", type=float, default=10.0)
+    parser.add("--minutes MINUTES", "training time per run (default: 10)", type=float)
     parser.add(
         "--grid KEY=A,B ...",
         "values to compare, such as train.lr=1e-3,3e-4; a single value applies to all runs; "
@@ -59,7 +67,7 @@ def arguments(parser: Parser) -> None:
     )
     parser.add("--seeds SEEDS", "runs of each combination (default: 1)", type=int, default=1)
     add_shared(parser, "--cfg-options")
-    add_out_folder(parser, "work_dirs/compare")
+    parser.add("--out DIR", "output folder (default: work_dirs/compare, or work_dirs/PAPER_N)")
     add_shared(parser, "--launcher", "--device", "--precision")
 
 

@@ -3,7 +3,7 @@
 ``keypoint-zoo where keypointgan 2`` finds equation 2. It reads the ``Source:``
 lines of all docstrings, such as ``Source: keypointgan eq 2; imm sec 3``.
 For a figure or a table of factorized, keypointgan or lee, it also gives the
-command that draws it: ``keypoint-zoo where keypointgan fig 9``.
+command that draws or trains it: ``keypoint-zoo where keypointgan fig 9``.
 """
 
 import re

@@ -48,9 +48,9 @@ FIGURES = {
         "fig 11": Figure(
             "scores of BAIR by frame", "leaderboard forecast_bair work_dirs/forecast_bair"
         ),
-        "table 1": Figure("Human3.6M and BBC Pose", "evaluate --table factorized:1"),
-        "table 2": Figure("faces of MAFL", "evaluate --table factorized:2"),
-        "table 3": Figure("BBC Pose by the regression's origin", "evaluate --table factorized:3"),
+        "table 1": Figure("Human3.6M and BBC Pose", "compare --table factorized:1"),
+        "table 2": Figure("faces of MAFL", "compare --table factorized:2"),
+        "table 3": Figure("BBC Pose by the regression's origin", "compare --table factorized:3"),
     },
     "keypointgan": {
         "fig 1": Figure("named points of people, faces and cats", _FACES),
@@ -79,17 +79,17 @@ FIGURES = {
         "fig 21": Figure(
             "the layers of the critic of images", "info keypointgan-h36m-image-critic"
         ),
-        "table 1": Figure("the simplified Human3.6M", "evaluate --table keypointgan:1"),
-        "table 2": Figure("the full Human3.6M", "evaluate --table keypointgan:2"),
-        "table 3": Figure("faces of 300-W", "evaluate --table keypointgan:3"),
-        "table 4": Figure("the steps from CycleGAN", "evaluate --table keypointgan:4"),
-        "table 5": Figure("the number of unpaired poses", "evaluate --table keypointgan:5"),
-        "table 6": Figure("Human3.6M by activity", "evaluate --table keypointgan:6"),
+        "table 1": Figure("the simplified Human3.6M", "compare --table keypointgan:1"),
+        "table 2": Figure("the full Human3.6M", "compare --table keypointgan:2"),
+        "table 3": Figure("faces of 300-W", "compare --table keypointgan:3"),
+        "table 4": Figure("the steps from CycleGAN", "compare --table keypointgan:4"),
+        "table 5": Figure("the number of unpaired poses", "compare --table keypointgan:5"),
+        "table 6": Figure("Human3.6M by activity", "compare --table keypointgan:6"),
     },
     "lee": {
         "fig 1": Figure("a diagram of the training", "info fomm-vox-flow"),
         "fig 2": Figure("part maps of faces", _PART_MAPS),
         "fig 3": Figure("landmarks of faces", "predict fomm-faces-flow photos --out faces"),
-        "table 1": Figure("reconstruction of VoxCeleb", "evaluate --table lee:1"),
+        "table 1": Figure("reconstruction of VoxCeleb", "compare --table lee:1"),
     },
 }

@@ -15,10 +15,11 @@ from registry.evaluation.results_table import RIDGE_KEY, align_columns, format_n
 from registry.io.atomic import write_json
 from registry.io.folders import replace_outputs
 from zoo.catalog.overview import describe_best_baseline
-from zoo.formatting import format_number, to_json
+from zoo.formatting import format_mean_and_range, format_number, to_json
 from zoo.reports.html_pages import Table, write_tables
 from zoo.reports.html_report import describe_meaning
 from zoo.reports.paired_differences import EXPLANATION, difference_table
+from zoo.reports.trained_table import lay_out_table
 
 Result = Mapping[str, Any]
 
@@ -105,11 +106,11 @@ def comparison_tables(
     for group in dict.fromkeys(result["group"] for result in finished):
         members = [i for i, result in enumerate(finished) if result["group"] == group]
         cells = [
-            _format_mean_and_range([finished[i][key] for i in members])
+            format_mean_and_range([finished[i][key] for i in members])
             for key in ("iterations", "minutes")
         ]
         cells += [
-            _format_mean_and_range([values[i][name] for i in members if name in values[i]])
+            format_mean_and_range([values[i][name] for i in members if name in values[i]])
             for name in names
         ]
         summary.append([group, str(len(members)), *cells])
@@ -159,19 +160,6 @@ def _ranking_table(rows: Sequence[tuple[str, Mapping[str, Any]]]) -> Table:
             [name, format_number(row["value"]), interval, *map(format_number, cells), str(row["n"])]
         )
     return table
-
-
-def _format_mean_and_range(values: Sequence[float]) -> str:
-    """Format the mean of values and, if they differ, their range."""
-    if not values:
-        return ""
-    mean = format_number(float(np.mean(values)))
-    all_equal = min(values) == max(values)
-    return (
-        mean
-        if all_equal
-        else f"{mean} ({format_number(min(values))} .. {format_number(max(values))})"
-    )
 
 
 def collect_notes(results: Sequence[Result]) -> list[str]:
@@ -244,6 +232,19 @@ def summarize_comparison(
     return lines
 
 
+def summarize_paper_table(
+    table: Mapping[str, Any], results: Sequence[Result], width: int | None
+) -> list[str]:
+    """Return a paper's table as lines, with the baselines, notes and failures of its runs."""
+    lines = []
+    for title, rows in lay_out_table(table).items():
+        lines += [title, *align_columns(rows, width), ""]
+    lines += [line for note in table["notes"] for line in textwrap.wrap(note, width or 100)]
+    if not table["is_rehearsal"]:
+        lines += [*describe_best_baselines(results), *format_notes(collect_notes(results))]
+    return lines + [f"{run['name']} failed: {run['failed']}" for run in results if "failed" in run]
+
+
 def _describe_units(runs: Sequence[Mapping[str, Any]]) -> list[str]:
     """Return the scores with their units, by whether lower or higher is better."""
     rows = [row for run in runs for key in SCORE_KEYS for row in run.get(key, ())]
@@ -271,11 +272,14 @@ def write_comparison(
     minutes: float,
     differences: Sequence[Mapping[str, Any]] = (),
     data_notes: Sequence[str] = (),
+    table: Mapping[str, Any] | None = None,
 ) -> dict[str, Any]:
     """Write ``compare.json``, ``compare.md`` and ``compare.html``.
 
+    A paper's ``table``, as :mod:`zoo.reports.trained_table` describes it, comes first in the pages.
+
     Returns:
-        The content of compare.json: ``minutes``, ``runs``, ``differences`` and, from
+        The content of compare.json: ``minutes``, ``runs``, ``differences``, any ``table`` and, from
         :func:`label_free_agreement`, ``without_labels``.
     """
     agreement = label_free_agreement(results)
@@ -283,6 +287,11 @@ def write_comparison(
     document["differences"] = list(differences)
     notes = [*data_notes, *collect_notes(results), *filter(None, _describe_units(results))]
     notes += [*_describe_meanings(results), *[EXPLANATION] * bool(differences)]
+    tables = comparison_tables(results, agreement, differences)
+    if table:
+        document["table"] = table
+        notes = [*table["notes"], *notes]
+        tables = lay_out_table(table) | tables
     images = {}
     for name, plot in plot_settings(results).items():
         images[name] = out / f"{name.partition(' ')[0]}.png"
@@ -292,7 +301,8 @@ def write_comparison(
     title = f"{len(results)} runs"
     if all(result.get("timed", True) for result in results):
         title += f" of {minutes:g} minutes"
-    tables = comparison_tables(results, agreement, differences)
+    if table and table["is_rehearsal"]:
+        title += " of a rehearsal"
     write_tables(out / "compare", title, tables, notes, images)
     write_json(out / "compare.json", to_json(document))
     return document

@@ -111,15 +111,16 @@ def get_plan(run: SweepRun) -> dict[str, Any]:
                 paces[name] = max(_measure_step_time(stage, run), paces.get(name, 0.0))
     # Several processes may have measured at once; the first to get here decides.
     with exclusive_lock(lock_file_of(run.folder.parent / "plans")):
-        plan = next(_read_plans(run.family), None) or {
-            "paces": paces,
-            "seconds": run.seconds,
-            "given": run.given,
-            "iterations": _find_lengths(run, paces),
-        }
+        plan = next(_read_plans(run.family), None) or draft_plan(run, paces)
         plan |= _describe_config(run.load_config())
         write_json(run.folder / "plan.json", plan)
     return plan
+
+
+def draft_plan(run: SweepRun, paces: Mapping[str, float]) -> dict[str, Any]:
+    """Return a new plan without storing it; a run of a given length needs no ``paces``."""
+    plan = {"paces": paces, "seconds": run.seconds, "given": run.given}
+    return {**plan, "iterations": _find_lengths(run, paces), "config": run.load_config()}
 
 
 def _find_lengths(run: SweepRun, paces: Mapping[str, float]) -> dict[str, int]:
@@ -185,16 +186,17 @@ def apply_plan(cfg: Config, plan: Plan, name: str = MAIN_STAGE) -> dict[str, Any
 
 
 def _measure_step_time(cfg: Config, run: SweepRun) -> float:
+    seconds = min(CALIBRATION_FRACTION * run.seconds, MAX_CALIBRATION_S)
+    return time_steps(cfg, run.folder / "pace", seconds)
+
+
+def time_steps(cfg: Config, folder: Path, seconds: float) -> float:
     """Train a config briefly in a temporary folder, and return its seconds per iteration."""
-    stopwatch = {
-        "type": "hooks/stopwatch",
-        "seconds": min(CALIBRATION_FRACTION * run.seconds, MAX_CALIBRATION_S),
-    }
+    stopwatch = {"type": "hooks/stopwatch", "seconds": seconds}
     quiet = dict.fromkeys(("log_every", "panels_every", "checkpoint_every", "evaluate_every"), 0)
     # no init: the speed does not depend on the weights
     settings = {**cfg["train"], **quiet, "iterations": 10**6, "init": {}}
     settings["hooks"] = [*settings.get("hooks", ()), stopwatch]
-    folder = run.folder / "pace"
     shutil.rmtree(folder, ignore_errors=True)  # left by a killed comparison
     try:
         with contextlib.redirect_stderr(io.StringIO()):

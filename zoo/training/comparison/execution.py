@@ -77,13 +77,18 @@ def _explain(note: str) -> str:
     return note
 
 
+def locate_first_stages(cfg: Mapping[str, Any], out: Path) -> Path:
+    """Return the folder for the configs that a run starts from; runs with equal ones share it."""
+    digests = "".join(map(digest_settings, cfg.get("origins", {}).values()))
+    return out / FIRST_STAGES_DIR / hashlib.sha256(digests.encode()).hexdigest()[:DIGEST_LENGTH]
+
+
 def _train_first_stages(cfg: Mapping[str, Any], work_dir: Path, out: Path) -> Path:
     """Train the configs that a run starts from, unless another run has; return their folder."""
     if any((work_dir.parent / name).is_dir() for name in cfg.get("origins", {})):
         return work_dir.parent  # where releases before 0.11.0 have trained them, for each run
-    digests = "".join(map(digest_settings, cfg.get("origins", {}).values()))
-    root = out / FIRST_STAGES_DIR / hashlib.sha256(digests.encode()).hexdigest()[:DIGEST_LENGTH]
-    if digests and not (work_dir / "last.pth").is_file():
+    root = locate_first_stages(cfg, out)
+    if cfg.get("origins") and not (work_dir / "last.pth").is_file():
         with exclusive_lock(lock_file_of(root)):  # waits for a process that needs the same ones
             for name, folder, init_cfg in untrained_init_configs(cfg, work_dir, root, {}):
                 write_line(f"training {name} first, for all runs that start from it")

@@ -120,8 +120,8 @@ def plan_runs(
     """Return the runs of every config with every combination of its values and every seed."""
     titles = _name_configs(configs)
     all_values, all_options = _read_choices(grid, "--grid"), plain_options(options)
-    values = _by_config(all_values, titles, "--grid")
-    settings = _by_config(all_options, titles, "--cfg-options")
+    values = split_by_config(all_values, titles, "--grid")
+    settings = split_by_config(all_options, titles, "--cfg-options")
     count = seeds * sum(math.prod(map(len, each.values())) for each in values)
     refuse_above(MAX_RUNS, count, "configs x --grid x --seeds", "runs")
     runs: list[SweepRun] = []
@@ -134,7 +134,7 @@ def plan_runs(
         for combination in itertools.product(*choices.values()):
             chosen = dict(zip(choices, combination))
             labels = [f"{key.rpartition('.')[2]}={value}" for key, value in chosen.items()]
-            name = group = _as_name(title, *labels)
+            name = group = as_run_name(title, *labels)
             own = {**shared, **chosen}
             first_seed = own.get(SEED_KEY, 0)
             if seeds > 1 and isinstance(first_seed, int):
@@ -183,7 +183,9 @@ def add_switches(
             "any other change as --switch KEY=VALUE."
         )
     titles = list(dict.fromkeys(run.title for run in runs))
-    choices = dict(zip(titles, _by_config(_read_choices(switches, "--switch"), titles, "--switch")))
+    choices = dict(
+        zip(titles, split_by_config(_read_choices(switches, "--switch"), titles, "--switch"))
+    )
     switched, found = [], set()
     for planned in runs:
         with prefix_errors(planned.group, ConfigError):
@@ -214,7 +216,7 @@ def add_switches(
 
 
 def _switch(run: SweepRun, label: str, key: str, value: Any) -> SweepRun:
-    group = _as_name(run.group, label)
+    group = as_run_name(run.group, label)
     name = group + run.name.removeprefix(run.group)
     folder = run.folder.with_name(name)
     return replace(
@@ -238,7 +240,8 @@ def _load(run: SweepRun, has_other_configs: bool) -> dict[str, Any]:
         raise
 
 
-def _as_name(*words: str) -> str:
+def as_run_name(*words: str) -> str:
+    """Join words to a name that can be that of a folder."""
     return re.sub(r"[^\w.=+-]+", "_", " ".join(words))
 
 
@@ -253,7 +256,9 @@ def _read_choices(given: Mapping[str, Any] | Sequence[str], flag: str) -> dict[s
     return {key: _as_choices(choices) for key, choices in to_plain(given).items()}
 
 
-def _by_config[T](options: Mapping[str, T], titles: Sequence[str], flag: str) -> list[dict[str, T]]:
+def split_by_config[T](
+    options: Mapping[str, T], titles: Sequence[str], flag: str
+) -> list[dict[str, T]]:
     """Return the options of each config: those for all, and then those of the form TITLE:KEY."""
     own = [{key: value for key, value in options.items() if ":" not in key} for _ in titles]
     for address, value in options.items():
@@ -292,8 +297,12 @@ def _name_configs(configs: Sequence[ConfigRef]) -> list[str]:
     ]
 
 
-def resolve_runs(runs: Sequence[SweepRun]) -> list[SweepRun]:
+def resolve_runs(runs: Sequence[SweepRun], *, shares_metric: bool = True) -> list[SweepRun]:
     """Return planned runs with their configs loaded, after a trial step for each group.
+
+    Args:
+        runs: from :func:`plan_runs` or :func:`add_switches`.
+        shares_metric: if the configs have no metric in common, add one.
 
     Raises:
         ConfigError: a config is wrong; the message names its group.
@@ -303,7 +312,8 @@ def resolve_runs(runs: Sequence[SweepRun]) -> list[SweepRun]:
     for run in runs:
         with prefix_errors(run.group, ConfigError):
             configs.append(_load(run, has_several))
-    share_a_metric(configs)
+    if shares_metric:
+        share_a_metric(configs)
     given: dict[str, set[str]] = {}  # for all runs of a config, as a grid may hold its own value
     last_of_group = {run.group: run for run in runs}
     datasets = None
