@@ -25,25 +25,27 @@ from zoo.training.comparison.table_scores import collect_table
 NARROW = ["width=4", "image_size=32", "train.batch_size=2", "data.workers=0"]
 NARROW += ["losses.perceptual.weights=random", "losses.perceptual.width=4"]
 
-# The command, with the last two rows of the table, and with little timing and drawing.
+# The command, with the last two rows of the table. It leaves out the trial steps, the timing and
+# the pictures, which take longer than these runs, and which another test has.
 TWO_ROWS = """
 import sys
-from functools import partial
-from components.hooks import summary
+from components.hooks.summary import Summary
+from registry.training.trial import preflight
 from zoo.cli import main
-from zoo.evaluation import label_free_scores
 from zoo.reports import paper_tables
 from zoo.training import rehearsal
-from zoo.training.comparison import cost
+from zoo.training.comparison import cost, execution, runs
 
 tables = paper_tables.read_tables()
 del tables["factorized 2"]["rows"][:-2]
 paper_tables.read_tables = lambda: tables
-cost.TIMING_S = 0
-label_free_scores.MAX_FRAMES = 3
-rehearsal.PANELS_EVERY = 6
-rehearsal.SCORED_FRAMES_PER_CLIP = 2
-summary.draw_frames = partial(summary.draw_frames, frames=2)
+preflight.dry_run = rehearsal.dry_run = runs.dry_run = lambda *_: []
+Summary.check_data = Summary.conclude = lambda *_: ""
+execution.score_without_labels = lambda *_: []
+cost.time_steps = lambda *_: 1.0
+rehearsal.PANELS_EVERY = 2
+rehearsal.SCORED_CLIPS = {"fit": 2, "test": 1}
+rehearsal.SCORED_FRAMES_PER_CLIP = 4
 sys.exit(main(sys.argv[1:]))
 """
 
@@ -188,7 +190,7 @@ def test_a_row_is_trained_on_its_dataset_and_printed_beside_its_figure(tmp_path,
 @pytest.mark.skipif(sys.platform == "win32", reason="it has no SIGKILL")
 def test_a_killed_rehearsal_resumes_and_equals_that_of_two_processes(tmp_path):
     words = [sys.executable, "-c", TWO_ROWS, "compare", "--table", "factorized:2", "--rehearse"]
-    words += ["--cfg-options", *NARROW, "train.iterations=12"]
+    words += ["--cfg-options", *NARROW, "train.iterations=4"]
     out = tmp_path / "work_dirs/factorized_2/rehearsal"
     first, second = (out / f"factorized_celeba{name}_seed=0" for name in ("_no_mask", ""))
     process = processes.start(words, env=environment(), cwd=tmp_path)
@@ -199,8 +201,8 @@ def test_a_killed_rehearsal_resumes_and_equals_that_of_two_processes(tmp_path):
         process.kill()
     said = process.communicate()[1]
     assert process.returncode == -signal.SIGKILL, said
-    assert said.index("24 steps, about") < said.index("run 1 of 2")
-    assert "the real runs, with these options: 400,000 steps" in said
+    assert said.index("8 steps, about") < said.index("run 1 of 2")
+    assert "the real runs, at this speed: 400,000 steps" in said
     assert not (second / "result.json").exists()
     done = checkpoint.load(second / "run/last.pth")["iteration"]
     kept = (first / "result.json").stat().st_mtime_ns
@@ -208,7 +210,7 @@ def test_a_killed_rehearsal_resumes_and_equals_that_of_two_processes(tmp_path):
     resumed = processes.run(words, env=environment(), cwd=tmp_path)
     assert resumed.returncode == 0, resumed.stderr
     assert "of which 1 still to do" in resumed.stderr
-    assert done == 12 or f"\n{12 - done} steps, about" in resumed.stderr
+    assert done == 4 or f"\n{4 - done} steps, about" in resumed.stderr
     assert (first / "result.json").stat().st_mtime_ns == kept
     assert [each.name for each in out.parent.iterdir()] == ["rehearsal"]
     for text in (resumed.stdout, (out / "compare.md").read_text()):

@@ -200,7 +200,8 @@ def time_steps(cfg: Config, folder: Path, seconds: float) -> float:
     shutil.rmtree(folder, ignore_errors=True)  # left by a killed comparison
     try:
         with contextlib.redirect_stderr(io.StringIO()):
-            train({**cfg, "train": settings, "origins": {}}, folder)
+            # the comparison has tried a step of each config
+            train({**cfg, "train": settings, "origins": {}}, folder, trial_step=False)
     except TimingFinished as measured:
         return measured.pace
     finally:

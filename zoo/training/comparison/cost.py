@@ -97,7 +97,7 @@ def estimate_cost(table: TablePlan, out: Path, processes: int) -> list[str]:
     if table.is_rehearsal:
         real_configs = {run.name: run.load_config() for run in table.real_runs}
         real = _list_trainings(table.real_runs, real_configs, resumes=False)
-        lines.append(f"the real runs, with these options: {_sum_up(real, times, processes)}")
+        lines.append(f"the real runs, at this speed: {_sum_up(real, times, processes)}")
     return [*lines, "These times leave out the scoring, and any waiting for a slow disk."]
 
 
