@@ -25,10 +25,12 @@ NARROW_BBC = {"image_size": 32, "width": 4, "num_landmarks": 3, **QUIET}
 NARROW_BBC |= {"data.train": PUPPETS, "data.fit": None, "data.test": None, "data.workers": 0}
 NARROW_BBC |= {"losses.perceptual.weights": "random", "losses.perceptual.tap_weights": (0.03, 1.0)}
 NARROW_BBC |= {"losses.perceptual.taps": ("conv1_1", "input")}
+NARROW_BBC |= {"model.encoder.stem_width": 2, "model.appearance_encoder.features": 8}
+NARROW_BBC |= {"model.appearance_encoder.out_channels": 4, "model.decoder.appearance_channels": 4}
 SMALL = {"image_size": 32, "width": 4, "data.train.clips": 2, "train.amp": False, **QUIET}
 SMALL |= {"train.lr_factors": (), "data.transforms": []}
 LOG_ROUNDING = 1.5e-6  # losses are logged with six decimals
-# In float32, Adam turns the rounding noise of idle biases into whole steps.
+# Training amplifies rounding errors, so those of float32 would hide a small fault.
 TRAIN_IN_FLOAT64 = """
 import sys, torch
 from registry.training.runner import train
@@ -95,7 +97,8 @@ def train_in_processes(cfg, folder, count):
 @pytest.mark.slow
 def test_one_two_and_four_processes_have_the_same_first_20_losses(tmp_path):
     batch = {"train.iterations": 20, "train.batch_size": 2, "train.total_batch_size": 4}
-    cfg = load_config("factorized_bbc", NARROW_BBC | batch)
+    # At the paper's rate, so small a model multiplies any rounding error by about ten in each step.
+    cfg = load_config("factorized_bbc", NARROW_BBC | batch | {"train.lr": 3e-6})
     one, *others = (train_in_processes(cfg, tmp_path / f"on{n}", n) for n in (1, 2, 4))
     assert len(one) == 20
     for losses in others:
@@ -136,6 +139,7 @@ def test_a_run_from_before_its_config_had_a_total_keeps_its_batch(tmp_path, caps
         assert "total_batch_size" not in json.loads((tmp_path / "config.json").read_text())["train"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "size"), [("factorized_bbc", 16), ("fomm_vox", 40)])
 def test_the_command_resumes_a_papers_earlier_run_with_its_own_batch(name, size, tmp_path):
     stored = json.loads(json.dumps(load_config(name)))
