@@ -107,8 +107,9 @@ class Train:
             (``{"bottleneck": "keypointgan_h36m_regressor"}``), trained first if necessary;
             or a run's folder, a ``.pth`` file, an entry of the zoo or a package.
             Add ``":part"`` if the part has another name there.
-        amp: autocast to bfloat16.
-        compile: compile the pipeline with torch.compile.
+        amp: autocast the pipeline and the perceptual networks to bfloat16.
+        compile: compile the pipeline and the losses with torch.compile; on a GPU, also replay
+            them as CUDA graphs, unless ``fsdp`` is set.
         sync_batch_norm: batch norm over the batches of all processes, as in FOMM (not yet tried on
             several GPUs). A ``total_batch_size`` that is at most ``batch_size`` implies it.
         seed: for weights, batches and augmentation.

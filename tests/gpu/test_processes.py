@@ -45,6 +45,19 @@ if torch.distributed.get_rank() == 0:
         json.dump(result, file)
 torch.distributed.destroy_process_group()
 """
+WAITING_HOOK = """
+import torch
+from registry.runtime.heartbeat import Heartbeat
+
+heartbeat = Heartbeat(0, 1, "test")
+torch.cuda._sleep(4 * 10**9)  # cycles; about two seconds
+heartbeat.mark_step_end()
+heartbeat.set_stage(1, "hooks")
+assert heartbeat._waits_for_gpu()
+torch.cuda.synchronize()
+assert not heartbeat._waits_for_gpu()
+heartbeat.end()
+"""
 
 
 def torchrun(count, *words, **variables):
@@ -70,6 +83,12 @@ def test_a_compiled_step_under_ddp_and_nccl_equals_a_plain_one(tmp_path, record_
     assert "nccl" in result["backend"]
     assert result["ddp"][0] == pytest.approx(result["alone"][0], rel=1e-3)
     assert result["ddp"] == pytest.approx(result["alone"], rel=0.02)
+
+
+def test_the_heartbeat_sees_that_a_hook_waits_for_the_gpu(tmp_path):
+    (tmp_path / "wait.py").write_text(WAITING_HOOK)
+    finished = torchrun(1, tmp_path / "wait.py")
+    assert finished.returncode == 0, finished.stderr
 
 
 def test_torchrun_trains_with_a_process_for_each_gpu(tmp_path):
