@@ -143,7 +143,7 @@ class Heartbeat(threading.Thread):
             return False
         try:
             with torch.cuda.device(event.device):  # or this thread would take memory on cuda:0
-                return not event.query()
+                return not event.query()  # type: ignore[no-untyped-call]
         except RuntimeError:  # a kernel has failed, which the main thread will report
             return False
 

@@ -6,7 +6,7 @@ the processes without items. Here every process has items, so no number is read 
 
 from collections.abc import Iterator
 from types import MethodType
-from typing import Any
+from typing import Any, cast
 
 import torch
 from torch import Tensor, nn
@@ -42,8 +42,7 @@ def can_synchronize(layer: _BatchNorm) -> bool:
 
 def _synchronized_forward(layer: Any, x: Tensor) -> Tensor:
     if not (layer.training and dist.is_initialized()):
-        output: Tensor = type(layer).forward(layer, x)
-        return output
+        return cast(Tensor, type(layer).forward(layer, x))
     layer._check_input_dim(x)
     mean, variance, count = _measure(x.detach())
     if layer.track_running_stats:
@@ -54,10 +53,9 @@ def _synchronized_forward(layer: Any, x: Tensor) -> Tensor:
             running.add_(rate * (value - running))
     weight = torch.ones_like(mean) if layer.weight is None else layer.weight.to(mean.dtype)
     bias = torch.zeros_like(mean) if layer.bias is None else layer.bias.to(mean.dtype)
-    output = _Normalize.apply(x, weight, bias, mean, variance, count, layer.eps)  # type: ignore[no-untyped-call]
-    if type(layer).forward in (_BatchNorm.forward, nn.SyncBatchNorm.forward):
-        return output
-    output = layer.act(layer.drop(output))
+    output: Tensor = _Normalize.apply(x, weight, bias, mean, variance, count, layer.eps)
+    if type(layer).forward not in (_BatchNorm.forward, nn.SyncBatchNorm.forward):  # timm's
+        output = layer.act(layer.drop(output))
     return output
 
 
