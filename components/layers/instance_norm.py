@@ -1,7 +1,4 @@
-"""Instance normalisation that is faster on a CPU.
-
-Group norm with one channel per group is no substitute: it is slower, and loses half the digits.
-"""
+"""Instance normalisation that keeps the channels-last memory format."""
 
 from typing import Any
 
@@ -14,11 +11,14 @@ from components.ops.grid import at_least_float32
 
 
 class InstanceNorm(nn.InstanceNorm2d):
-    """``nn.InstanceNorm2d`` with an explicit formula on a CPU, where that is twice as fast.
+    """``nn.InstanceNorm2d`` whose output is channels-last if its input is.
 
-    `torch.nn.functional.instance_norm` converts channels_last input to the contiguous format, and
-    the next convolution converts it back. The explicit formula keeps the format. So does group
-    norm, but it loses half of the significant digits.
+    torch's own layer returns the contiguous format, which then spreads through sums and
+    concatenations, and which each convolution converts back. On a CPU and under ``torch.compile``,
+    an explicit formula avoids both copies; on a CPU it is twice as fast. On a GPU without
+    compiling, the formula would take many kernels, so torch's result is converted instead.
+
+    Group norm with one channel per group is no substitute: it is slower, and loses half the digits.
     """
 
     def forward(self, x: Tensor) -> Tensor:

@@ -14,7 +14,11 @@ from tools.zoo.drawn_cat import draw_cat
 from tools.zoo.preview_clips import draw_person
 from tools.zoo.talking_face import iter_talking_face
 
-pytestmark = pytest.mark.gpu
+pytestmark = [
+    pytest.mark.gpu,
+    # a drawn face looks odd to some models, but equally so on both devices
+    pytest.mark.filterwarnings("ignore::registry.findings.KeypointZooWarning"),
+]
 
 SIDE = 192
 NUM_FRAMES = 12  # from so many on, frozen networks run in the fastest precision of their device

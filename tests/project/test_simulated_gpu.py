@@ -25,6 +25,7 @@ from components.data.store.reader import FrameStore
 from components.data.tracking.students import rounds
 from components.encoders.pretrained import Pretrained
 from components.hooks import progress, summary
+from components.layers.instance_norm import InstanceNorm
 from components.losses.redraw import Redraw
 from registry import load_config
 from registry.build import build
@@ -259,6 +260,15 @@ def test_a_run_that_diverges_stops_before_it_logs_or_saves(gpus, tmp_path, optio
     state = checkpoint.load(tmp_path / "run/last.pth")
     assert state["iteration"] == cfg["train"]["checkpoint_every"]
     assert all(value.isfinite().all() for value in state["model"].values())
+
+
+def normalized_maps(patch):
+    maps = torch.rand(2, 3, 4, 5).cuda().contiguous(memory_format=torch.channels_last)
+    return InstanceNorm(3)(maps).is_contiguous(memory_format=torch.channels_last)
+
+
+def test_instance_norm_keeps_channels_last(gpus):
+    assert gpus.run(normalized_maps).result
 
 
 def frozen_features(patch, folder):

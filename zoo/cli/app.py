@@ -57,8 +57,8 @@ exit status:
      process died, or     6    needs another version, a plugin or other weights
      memory ran out       7    done, but part of an input could not be read
   2  wrong arguments,     130  interrupted; 143 by SIGTERM
-     files or values      141  broken pipe
-  3  entry not found"""
+     files or values      138  training stopped by SIGUSR1
+  3  entry not found      141  broken pipe"""
 
 
 COMMAND_NAMES = tuple(name for names in COMMANDS.values() for name in names)
