@@ -44,6 +44,8 @@ os.environ["KEYPOINT_ZOO_FEATURE_CACHE"] = str(Path(ZOO_HOME.name, ".features"))
 def pytest_cmdline_main(config):
     """Make `pytest -m gpu` quick: collect only its folder, and compile on many cores at once."""
     if config.option.markexpr == "gpu" and not hasattr(config, "workerinput"):
+        if not torch.cuda.is_available():  # skipping every test would look like a success
+            raise pytest.UsageError("-m gpu: torch finds no CUDA device. Try keypoint-zoo doctor.")
         if config.args_source != pytest.Config.ArgsSource.ARGS:
             config.args[:] = [str(Path(__file__).with_name("gpu"))]
         config.option.dist = "worksteal"

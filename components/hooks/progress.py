@@ -171,8 +171,8 @@ class Progress(Hook):  # type: ignore[misc]
 
 def _average_over_processes(values: dict[str, torch.Tensor]) -> dict[str, torch.Tensor]:
     """Return the means of scalars; all processes must call this, with the same names."""
-    stacked = torch.stack([value.reshape(()) for value in values.values()])
-    dist.all_reduce(stacked)
+    stacked = torch.stack([value.reshape(()) for value in values.values()]).cpu()
+    dist.all_reduce(stacked)  # on the CPU: a hang of a GPU's collective would not be timed here
     return dict(zip(values, stacked / dist.get_world_size()))
 
 

@@ -174,7 +174,8 @@ def summarize_setup(job: Any, start: int) -> Iterator[str]:
         yield f"training {job.work_dir} {span} on {describe_device(job.module.pipeline)}"
     yield f"  data: {'; '.join(data)}"
     num_processes = get_dist_info()[1]
-    if num_processes > 1 or settings.micro_batches > 1:
+    has_total = job.cfg["train"].get("total_batch_size") is not None
+    if has_total or num_processes > 1 or settings.micro_batches > 1:
         yield f"  steps: {describe_batch(settings, num_processes)}"
     yield f"  log: {job.work_dir / 'log.txt'}"
     if classes := list(describe_mmengine_optimizer(job.cfg)):

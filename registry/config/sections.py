@@ -160,6 +160,11 @@ class Train:
                 "train.fsdp cannot be combined with train.ema, train.muon or "
                 "train.sync_batch_norm. Turn them off, or save memory with train.checkpointing."
             )
+        if self.compile and self.checkpointing:  # the compiler cannot restore a block's buffers
+            raise ConfigError(
+                "train.compile cannot be combined with train.checkpointing. Turn one off, or save "
+                "memory with train.micro_batches."
+            )
         if self.total_batch_size is None and self.batch_size % self.micro_batches:
             raise ConfigError(
                 f"train.micro_batches={self.micro_batches} does not divide the {self.batch_size} "

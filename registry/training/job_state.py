@@ -173,12 +173,13 @@ def keep_global_batch_size(settings: Train, state: Mapping[str, Any], file: Path
     if remainder:
         raise ConfigError(
             f"{file} has {global_size} items in a batch, which {world_size} processes cannot "
-            f"share evenly; it was written by {saved_world_size}. Start another number."
+            f"share evenly; it was written by {saved_world_size}. Start a number of processes "
+            f"that divides {global_size}."
         )
     if world_size != saved_world_size:
         log_rank_zero(
-            f"processes: {world_size} instead of {saved_world_size}, {local_size} items each, "
-            "so the same batches"
+            f"processes: {world_size} instead of {saved_world_size}, with {local_size} items "
+            f"each, so that a step still has {global_size}"
         )
     return divide_batch(settings, global_size, world_size)
 

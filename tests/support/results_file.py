@@ -10,8 +10,9 @@ class ResultsFile:
     """Appends one line of JSON for each test, with what it gave to ``record_property``."""
 
     def pytest_sessionstart(self):
-        FILE.parent.mkdir(exist_ok=True)
-        FILE.write_text("")
+        self.file = FILE.absolute()  # tests change the working directory
+        self.file.parent.mkdir(exist_ok=True)
+        self.file.write_text("")
 
     def pytest_runtest_logreport(self, report):
         if report.when != "call" and report.passed:
@@ -20,7 +21,7 @@ class ResultsFile:
         result |= {"seconds": round(report.duration, 1), **dict(report.user_properties)}
         if not report.passed:
             result["reason"] = report.longreprtext
-        with FILE.open("a", encoding="utf-8") as file:
+        with self.file.open("a", encoding="utf-8") as file:
             file.write(json.dumps(result) + "\n")
 
     def pytest_terminal_summary(self, terminalreporter):

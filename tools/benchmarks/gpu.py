@@ -8,8 +8,9 @@ import multiprocessing
 import statistics
 import tempfile
 import time
+import warnings
 from collections.abc import Callable, Iterator, Mapping
-from concurrent.futures import ProcessPoolExecutor
+from concurrent.futures import ProcessPoolExecutor, wait
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
@@ -22,6 +23,7 @@ from components.data.media.video_writer import write_video
 from registry.config.loader import load_config
 from registry.config.sections import parse_section
 from registry.errors import MissingWeightsError, format_error
+from registry.findings import KeypointZooWarning
 from registry.runtime.device import synchronize, use_device
 from tools.benchmarks import probes
 from tools.benchmarks.step_server import StepServer
@@ -81,14 +83,15 @@ def measure_steps(device: str, rounds: int, options: Mapping[str, Any]) -> Itera
                 name: worker.submit(_start_server, name, {**options, **settings}, device)
                 for name, worker in workers.items()
             }
-            errors = {name: start.exception() for name, start in starts.items()}  # awaits all
+            wait(starts.values())
             for name, worker in workers.items():
                 result: Result = {"config": name, "mode": mode}
-                if error := errors[name]:
+                try:
+                    result |= starts[name].result()
+                    result |= worker.submit(_time_steps, device, rounds).result()
+                except Exception as error:  # such as a full memory; the other rows may still work
                     yield result | {"error": format_error(error)}
                     continue
-                result |= starts[name].result()
-                result |= worker.submit(_time_steps, device, rounds).result()
                 num_passes = _count_items(name) / result["batch"]
                 yield result | {"hours": num_passes * result["seconds"] / 3600}
 
@@ -154,8 +157,9 @@ def measure_inference(device: str) -> Iterator[Result]:
                 arguments = [zoo.load(name, device=device)]
                 arguments += [picture] if function == "animate" else []
                 call = partial(getattr(zoo, function), *arguments)
-                call(short_clip)  # the first call loads kernels
-                result["frames_per_second"] = _measure_rate(partial(call, clip), device)
+                with warnings.catch_warnings(action="ignore", category=KeypointZooWarning):
+                    call(short_clip)  # the first call loads kernels
+                    result["frames_per_second"] = _measure_rate(partial(call, clip), device)
                 result["decoding"] = _measure_rate(partial(probes.decode, clip), device)
             except (MissingWeightsError, ZooError) as error:  # above all, a backbone's download
                 result["error"] = format_error(error)

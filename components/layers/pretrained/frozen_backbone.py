@@ -41,7 +41,7 @@ class FrozenBackbone(nn.Module):
         with torch.random.fork_rng(devices=[]):
             torch.default_generator.manual_seed(0)
             network: Any = load_backbone(name, weights, self.image_size, distinct)
-        # not a submodule, so that train(), state_dict() and the conversion to SyncBatchNorm skip it
+        # not a submodule, so that train(), state_dict() and train.sync_batch_norm skip it
         object.__setattr__(self, "network", network.eval().requires_grad_(False))
         for key in ("mean", "std"):
             values = torch.tensor(network.pretrained_cfg[key]).view(1, -1, 1, 1)

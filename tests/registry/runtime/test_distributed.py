@@ -109,7 +109,7 @@ def test_two_ranks_and_then_one_equal_one_process(tmp_path):
     two = run("two", 3, 2, "train.sync_batch_norm=true", start=TORCHRUN)
     assert len(checkpoint.load(tmp_path / "two/last.pth")["ranks"]) == 2
     alone = run("two", 6, 2)
-    assert "processes: 1 instead of 2, 4 items each" in alone.stderr
+    assert "1 instead of 2, with 4 items each, so that a step still has 4" in alone.stderr
     run("one", 6, 4, "train.micro_batches=2")
     assert_same_weights(tmp_path / "two", tmp_path / "one")
     # the scores are printed once, by the first process

@@ -7,7 +7,7 @@ import torch
 
 from components.layers.image_pool import ImagePool
 from components.layers.instance_norm import InstanceNorm
-from registry import load_config, train
+from registry import ConfigError, load_config, train
 from registry.runtime.precision import use_precision
 from registry.training import loop
 from tests.support.runs import SHORTEST, read_losses, write_config
@@ -68,6 +68,12 @@ def test_a_run_compiles_its_losses_too(tmp_path, monkeypatch):
     [graph] = graphs
     assert "components/losses" in graph.replace("\\", "/")
     assert losses[True] == pytest.approx(losses[False], rel=1e-4)
+
+
+def test_compiling_and_checkpointing_are_refused_together(tmp_path):
+    options = {"train.compile": True, "train.checkpointing": True}
+    with pytest.raises(ConfigError, match=r"cannot be combined with train\.checkpointing"):
+        train(load_config(write_config(tmp_path, text=SHORTEST), options), tmp_path / "run")
 
 
 def test_cudnn_benchmark_holds_only_while_training(tmp_path, monkeypatch):

@@ -202,7 +202,7 @@ def test_a_killed_rehearsal_resumes_and_equals_that_of_two_processes(tmp_path):
     said = process.communicate()[1]
     assert process.returncode == -signal.SIGKILL, said
     assert said.index("8 steps, about") < said.index("run 1 of 2")
-    assert "the real runs, at this speed: 400,000 steps" in said
+    assert "width, and not the paper's: 400,000 steps" in said
     assert not (second / "result.json").exists()
     done = checkpoint.load(second / "run/last.pth")["iteration"]
     kept = (first / "result.json").stat().st_mtime_ns

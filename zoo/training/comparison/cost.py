@@ -31,7 +31,7 @@ from zoo.training.comparison.budget import (
     time_steps,
 )
 from zoo.training.comparison.execution import locate_first_stages
-from zoo.training.comparison.runs import SweepRun
+from zoo.training.comparison.runs import STEPS_KEY, SweepRun
 from zoo.training.comparison.table_runs import TablePlan
 
 STEP_TIMES_FILE = "step_times.json"
@@ -97,7 +97,11 @@ def estimate_cost(table: TablePlan, out: Path, processes: int) -> list[str]:
     if table.is_rehearsal:
         real_configs = {run.name: run.load_config() for run in table.real_runs}
         real = _list_trainings(table.real_runs, real_configs, resumes=False)
-        lines.append(f"the real runs, at this speed: {_sum_up(real, times, processes)}")
+        title = "the real runs, at this speed"
+        changes = {key for each in table.configs.values() for key in each.changes} - {STEPS_KEY}
+        if changes:  # a smaller batch or network takes far less time than the paper's
+            title = f"full-length runs with your {', '.join(sorted(changes))}, and not the paper's"
+        lines.append(f"{title}: {_sum_up(real, times, processes)}")
     return [*lines, "These times leave out the scoring, and any waiting for a slow disk."]
 
 

@@ -39,7 +39,8 @@ def collect_table(table: TablePlan, results: Sequence[Result]) -> dict[str, Any]
                 remark = "not scored" if config else remark
                 cells = [c | {"published": None} for c in scored or [_make_row("", None, remark)]]
             rows += [{"title": title, "method": method, "config": text, **cell} for cell in cells]
-    notes = [REHEARSAL_NOTE] if table.is_rehearsal else _describe_changes(table)
+    notes = [REHEARSAL_NOTE] if table.is_rehearsal else []
+    notes += _describe_changes(table)
     if any(len(row["values"]) > 1 for row in rows):
         notes.append(SEEDS_NOTE)
     return {"name": table.name, "is_rehearsal": table.is_rehearsal, "rows": rows, "notes": notes}

@@ -33,6 +33,7 @@ from components.ops.warp import warp
 from registry import ConfigError, load_config
 from registry.contract import Batch, Landmarks, MissingFieldError, Motion, Outputs
 from registry.data.loader import SeededDataset, collate
+from registry.training.sync_batch_norm import find_batch_norms
 from tests.support.command_checks import assert_refused, inside
 from tests.support.platforms import posix_only
 from tests.support.runs import start_job
@@ -369,7 +370,7 @@ def test_raft_is_frozen_and_in_no_state_dict_and_passes_gradients():
     assert not list(raft.parameters())
     assert not raft.state_dict()
     raft.load_state_dict({})
-    torch.nn.SyncBatchNorm.convert_sync_batchnorm(raft)  # as train.sync_batch_norm does
+    assert not list(find_batch_norms(raft))  # train.sync_batch_norm would change them
     held = [value.clone() for value in raft.buffers()]
     images = noise(1, 3, 128, 128).double().requires_grad_()
     found = raft.double()(images, images.flip(-1))
