@@ -89,8 +89,8 @@ def test_points(name, record_property):
 
 
 def draw(model, use, clip):
-    if use == "animate":
-        return zoo.animate(model, clip[-1], clip)
+    if use == "animate":  # from its own first frame, so that no near tie decides on the reference
+        return zoo.animate(model, clip[0], clip)
     if use == "edit":
         return zoo.edit(model, clip[0], {3: (4, -3)})
     return zoo.forecast(model, clip, frames=3)
