@@ -150,7 +150,8 @@ def _is_result(path: Path) -> bool:
         return not is_prepared(path) and any(path.glob(f"*{TABLE_SUFFIX}"))
     if path.name == LABELS_FILE and is_prepared(path.parent):
         raise UsageError(f"'{path}' holds the labels of a set. Give its folder, '{path.parent}'.")
-    ends = *(end for end, _ in FORMATS.values()), *OVERLAY_SUFFIXES, "_zones.tsv", ".h5"
+    tables = "_zones.tsv", "_visits.tsv", "_minutes.tsv"
+    ends = *(end for end, _ in FORMATS.values()), *OVERLAY_SUFFIXES, *tables, ".h5"
     return path.name.lower().endswith(ends)
 
 

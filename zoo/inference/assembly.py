@@ -16,6 +16,7 @@ from zoo.inference.chain.outside import clear_beyond
 from zoo.inference.timing import find_times, report_ignored
 from zoo.models.model import Model
 from zoo.results.fingerprint import UNKNOWN_CONTENT, take_fingerprint
+from zoo.results.frame_durations import find_durations
 from zoo.results.tracks import Tracks
 
 
@@ -99,6 +100,14 @@ def report_cuts(recording: Recording, cuts: Sequence[int]) -> None:
         message = "{name}: {count} cuts end every track, the first before frame {cuts[0]}."
     values: dict[str, Any] = {"name": recording.path, "count": len(cuts), "cuts": list(cuts)}
     write_line(Finding("tracks_cut", message, "info", **values))
+
+
+def report_pauses(recording: Recording, tracks: Tracks) -> None:
+    """Say for how long nothing was recorded, which the measures of zones leave out."""
+    durations = find_durations(tracks)
+    if durations is not None and (seconds := float(np.ptp(durations.pauses))):
+        message = "{name}: the recording pauses for {seconds:.1f} seconds, which count for no zone."
+        write_line(Finding("paused", message, "info", name=recording.path, seconds=seconds))
 
 
 def report_crossing(recording: Recording, left: str, entered: str, frame: int) -> str:

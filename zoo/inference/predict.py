@@ -35,7 +35,7 @@ from zoo.results.result_files import write_overlays
 from zoo.results.result_record import EarlierResult
 from zoo.results.summary import Summary, find_worst_region, measure_found
 from zoo.results.tracks import Tracks
-from zoo.results.zones import ZONES_SUFFIX
+from zoo.results.zone_tables import ZONES_SUFFIX
 
 FILE_SUFFIXES = (".csv", ".json", ".npz", ".h5", ".mp4")
 

@@ -54,6 +54,7 @@ from zoo.inference.assembly import (
     renumber_switch,
     report_crossing,
     report_cuts,
+    report_pauses,
 )
 from zoo.inference.chain.backend import MIN_PASSES, accelerate
 from zoo.inference.chain.counting import count_individuals
@@ -87,8 +88,8 @@ from zoo.inference.student_findings import add_findings
 from zoo.inference.timing import report_ignored
 from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
+from zoo.results.crossings import find_crossings
 from zoo.results.tracks import Tracks
-from zoo.results.zones import find_crossings
 
 DEFAULT_TRACKER = "trackers/appearance"
 MIN_FLOW_FPS = 10  # below it, a hand moves further between two frames than the flow can follow
@@ -370,6 +371,7 @@ class Predictor:
             for size in () if tracks.sizes is None else np.unique(tracks.sizes, axis=0).tolist():
                 self._layout.check_size(size, recording.path)
             tracks = replace(tracks, zones=self._layout.zones)
+            report_pauses(recording, tracks)
         if crossing := next(find_crossings(tracks), None):
             problems += (report_crossing(recording, *crossing),)
         return replace(prediction, tracks=tracks, problems=problems)

@@ -17,14 +17,14 @@ from zoo.results.fingerprint import check_unchanged
 from zoo.results.output_folder import DOUBTFUL_SUFFIX, copy_aside
 from zoo.results.result_record import RECORD_SUFFIX, EarlierResult, ResultRecord
 from zoo.results.tracks import Tracks
-from zoo.results.zones import ZONES_SUFFIX
+from zoo.results.zone_tables import ZONE_SUFFIXES
 
 FORMAT_SUFFIXES = {name: f"_landmarks{suffix}" for name, (suffix, _) in FORMATS.items()}
 OTHER_SUFFIXES = (
     RECORD_SUFFIX,
     CORRECTIONS_SUFFIX,
     DOUBTFUL_SUFFIX,
-    ZONES_SUFFIX,
+    *ZONE_SUFFIXES,
     *OVERLAY_SUFFIXES,
 )
 FURTHER_INDIVIDUAL = re.compile(r"_individual\d+(?=\.nwb$)")

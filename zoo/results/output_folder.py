@@ -43,8 +43,8 @@ from zoo.results.result_record import (
     ResultRecord,
 )
 from zoo.results.tracks import Tracks, to_labels
-from zoo.results.zones import COLUMNS as ZONE_COLUMNS
-from zoo.results.zones import ZONES_SUFFIX, write_zone_table
+from zoo.results.zone_tables import ZONE_SUFFIXES, make_zone_tables
+from zoo.results.zones import BIN_COLUMNS, VISIT_COLUMNS, ZONE_COLUMNS
 
 DOUBTFUL_SUFFIX = "_doubtful.csv"
 TABLE = FileKind("table", (".csv",), rb"\A(\xef\xbb\xbf)?file,")
@@ -52,7 +52,11 @@ TABLE = FileKind("table", (".csv",), rb"\A(\xef\xbb\xbf)?file,")
 # the file that names a precision.
 MARKS = (
     CLIP.mark,
-    rb"\A(frame,time,individuals,reason|recording\t%b)" % "\t".join(ZONE_COLUMNS).encode(),
+    rb"\Aframe,time,individuals,reason",
+    *(
+        rb"\Arecording\t" + "\t".join(columns).encode()
+        for columns in (ZONE_COLUMNS, VISIT_COLUMNS, BIN_COLUMNS)
+    ),
     rb"\A(%b)\s*\Z" % "|".join(LOWER_PRECISIONS).encode(),
 )
 MARKED = FileKind("result", (), b"|".join(MARKS))
@@ -154,7 +158,7 @@ class OutputFolder:
         own = {*earlier.digests, *[name + RECORD_SUFFIX] * bool(earlier.record)}
         if earlier.digests and not earlier.record:
             own.update(name + suffix for suffix in FORMER_RECORD_SUFFIXES)
-        others = DOUBTFUL_SUFFIX, RECORD_SUFFIX, ZONES_SUFFIX, PRECISION_SUFFIX
+        others = DOUBTFUL_SUFFIX, RECORD_SUFFIX, *ZONE_SUFFIXES, PRECISION_SUFFIX
         suffixes = *DRAWN_FILE_SUFFIXES, *others, *FORMER_RECORD_SUFFIXES
         paths = [self.root / (name + suffix) for suffix in suffixes]
         paths += (self.root / f"{name}_landmarks").glob("*_landmarks.png")
@@ -212,7 +216,7 @@ class OutputFolder:
 
         ``NAME_tracks.npz`` is the record, from which a correction writes all files anew. Several
         tracked individuals also get ``NAME_doubtful.csv``, the moments at which identities may be
-        wrong, and tracks with regions or zones get ``NAME_zones.tsv``. These three are not among
+        wrong, and tracks with regions or zones get the tables of `make_zone_tables`. These are not among
         the returned paths, which programs read by position.
 
         Args:
@@ -260,9 +264,9 @@ class OutputFolder:
         if has_identities or tracks.doubtful:
             written.append(self.reserve(name + DOUBTFUL_SUFFIX))
             write_doubtful(tracks, written[-1])
-        if tracks.regions is not None or tracks.zones:
-            written.append(self.reserve(name + ZONES_SUFFIX))
-            write_zone_table(tracks, name, written[-1])
+        for suffix, table in make_zone_tables(tracks).items():
+            written.append(self.reserve(name + suffix))
+            table.write(name, written[-1])
         files = {self._relative(path): sha256(path) for path in written}
         if earlier is not None:
             others = map(self._relative, filter(self._is_result, self._possible_tables(name)))
@@ -283,7 +287,7 @@ class OutputFolder:
     def _possible_tables(self, name: str) -> Iterator[Path]:
         """Yield the paths that any format can give to the results of a name."""
         yield from (self.root / f"{name}_landmarks{suffix}" for suffix, _ in FORMATS.values())
-        yield self.root / (name + ZONES_SUFFIX)
+        yield from (self.root / (name + suffix) for suffix in ZONE_SUFFIXES)
         for format_name, suffix in DEEPLABCUT_SUFFIXES.items():
             for tracker in ("", "_el"):
                 yield self.root / format_name / f"{name}{DEEPLABCUT_SCORER}{tracker}{suffix}"

@@ -3,7 +3,7 @@
 import os
 import warnings
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
@@ -18,6 +18,8 @@ from registry.errors import ConfigError
 from registry.findings import Finding, as_finding, warn
 from registry.instances import PossibleIdSwitch
 from registry.limits import MAX_SMOOTHED_FRAMES, refuse_above
+from registry.migrations.results import FORMER_ZONES_NOTE, read_former_zones
+from registry.runtime.progress import write_line
 from registry.type_aliases import Array
 from zoo.results.continuity import number_stretches
 from zoo.results.masks import Masks, is_outdated
@@ -87,6 +89,8 @@ class Tracks:
     masks: Masks | None = None
     source_digest: str = ""
     zones: Sequence[Region] = ()
+    # No argument, so that tracks which are derived from these are measured anew.
+    _stored_zones: Sequence[dict[str, Any]] | None = field(default=None, init=False)
 
     def __post_init__(self) -> None:
         if self.times is None and self.fps is not None:
@@ -258,7 +262,10 @@ class Tracks:
             warn(as_finding(note, "label_note"), stacklevel=2)
         if labels.format in ("", "label_studio"):  # a table or COCO, which lists each name
             labels = replace(labels, frames=list(labels.frames))
-        return from_labels(labels)
+        tracks = from_labels(labels)
+        if labels.format == "npz" and (tracks.regions is not None or tracks.zones):
+            object.__setattr__(tracks, "_stored_zones", read_former_zones(Path(path)))
+        return tracks
 
     def to_dataframe(self) -> Any:
         """Return a pandas data frame with a row for each frame, individual and keypoint.
@@ -294,20 +301,48 @@ class Tracks:
             return table
         return table[np.isin(frame, self.predicted_frames)].reset_index(drop=True)
 
-    def measure_zones(self) -> list[dict[str, Any]]:
+    def measure_zones(self, bin_seconds: float | None = None) -> list[dict[str, Any]]:
         """Return a row for each individual in its whole arena, and in each of its `zones`.
 
         An individual is where its keypoint ``trunk``, ``centre``, ``center``, ``centroid`` or
-        ``body`` is, or else at the mean of its points. ``pandas.DataFrame`` takes the rows.
+        ``body`` is, or else at the mean of its points. A missing point does not move it, jitter is
+        no distance, and pauses of the recording count for nothing. ``pandas.DataFrame`` takes the
+        rows. A record that was written without a table of visits gives the rows of its own table.
+
+        Args:
+            bin_seconds: give the rows for each bin of this length, with the further keys
+                ``start_s`` and ``end_s``. Bins without a predicted frame are left out. If a frame
+                lasts longer than a bin, the least multiple that holds it is used.
 
         Returns:
             Rows with the keys ``individual``, ``region``, ``zone`` (``anywhere`` for the whole
             arena), ``frames``, ``seconds``, ``entries``, ``distance_px`` and ``distance_cm``.
             What cannot be known is None, such as centimetres if no zone has a ``width_cm``.
-        """
-        from zoo.results.zones import measure_zones
 
-        return measure_zones(self)
+        Raises:
+            ValueError: ``bin_seconds`` is not positive, or is given for tracks without times.
+        """
+        from zoo.results.zones import ZoneMeasures
+
+        if bin_seconds is not None:
+            return ZoneMeasures(self).sum_bins(bin_seconds)
+        if self._stored_zones is not None:
+            write_line(Finding("former_zones", FORMER_ZONES_NOTE))
+            return [dict(row) for row in self._stored_zones]
+        return ZoneMeasures(self).sum_all()
+
+    def list_visits(self) -> list[dict[str, Any]]:
+        """Return a row for each of the entries that :meth:`measure_zones` counts.
+
+        Returns:
+            Rows with the keys ``individual``, ``region``, ``zone``, ``first_frame`` and
+            ``last_frame`` (from 0), ``start_s`` and ``end_s`` (seconds since the first frame),
+            ``seconds`` (for which it was seen inside), ``distance_px`` and ``distance_cm``. What
+            cannot be known is None. Images that are not tracked have no visits.
+        """
+        from zoo.results.zones import ZoneMeasures
+
+        return ZoneMeasures(self).list_visits()
 
     def individual(self, index: int) -> Tracks:
         """Return the tracks of one individual, counted from 0, with its doubtful moments."""

@@ -1,127 +1,183 @@
-"""Measure where each individual has been: the time, the entries and the distance in each zone.
+"""Measure where each individual has been: its visits, time and distance in each zone.
 
-Legend: P predicted frames, S of them in which an individual is seen, K landmarks.
+Legend: P predicted frames, S of them in which an individual is seen, V visits, B bins of time.
 """
 
-import csv
+import math
 from collections.abc import Iterator
-from itertools import pairwise, permutations
-from pathlib import Path
+from dataclasses import dataclass
 from typing import Any
 
 import cv2
 import numpy as np
 
 from components.data.formats.regions import ANYWHERE, Region, select_zones
-from components.data.formats.spreadsheet import escape_cell
-from registry.io.atomic import atomic_write
 from registry.type_aliases import Array
-from zoo.results.continuity import measure_length
+from zoo.results.body_centre import find_centres
+from zoo.results.frame_durations import FrameDurations, find_durations
+from zoo.results.path_length import measure_steps
 from zoo.results.source_frames import TracksLike
 
-ZONES_SUFFIX = "_zones.tsv"
-COLUMNS = ("individual", "region", "zone", "frames", "seconds", "entries")
-COLUMNS_OF_DISTANCE = ("distance_px", "distance_cm")
-CENTRE_NAMES = ("trunk", "centre", "center", "centroid", "body")
+PLACE = ("individual", "region", "zone")
+DISTANCES = ("distance_px", "distance_cm")
+MEASURES = ("frames", "seconds", "entries", *DISTANCES)
+ZONE_COLUMNS = (*PLACE, *MEASURES)
+BIN_COLUMNS = (*PLACE, "start_s", "end_s", *MEASURES)
+VISIT_COLUMNS = (*PLACE, "first_frame", "last_frame", "start_s", "end_s", "seconds", *DISTANCES)
 EXIT_MARGIN = 0.1  # in lengths of the animal; without it, jitter on a border would count as entries
-MIN_STAY_FRAMES = 10  # for which an animal is seen in only one region, before and after it crosses
-MAX_CROSSING = 2.0  # in lengths of the animal, from where it is lost to where it appears
+ROUNDING_S = 1e-6  # a time that is so little before the start of a bin counts as that start
 
 
-def measure_zones(tracks: TracksLike) -> list[dict[str, Any]]:
-    """See ``Tracks.measure_zones``."""
-    times = None if tracks.times is None else tracks.times[tracks.predicted]
-    durations = None if times is None or len(times) < 2 else np.gradient(times)
-    rows = []
-    for n in range(tracks.xy.shape[1]):
-        centres, length = _find_centres(tracks, n)
-        is_seen = np.isfinite(centres[:, 0])
-        path = centres[is_seen]
-        steps = np.linalg.norm(np.diff(path, axis=0), axis=-1)
-        ways = (np.r_[0, steps] + np.r_[steps, 0])[: len(path)] / 2  # half of each step to each end
-        region = None if tracks.regions is None else tracks.regions.region_of(n)
-        zones = select_zones(tracks.zones, region)
-        scales = [zone.width_cm / np.ptp(zone.corners[:, 0]) for zone in zones if zone.width_cm]
-        for zone in (None, *zones):
-            is_inside = np.ones(len(path), bool) if zone is None else zone.contains(path)
-            has_path = not tracks.may_be_unrelated
-            distance = float(ways[is_inside].sum()) if has_path else None
-            values = (
-                tracks.individuals[n] if tracks.individuals else str(n + 1),
-                "" if region is None else region.name,
-                ANYWHERE if zone is None else zone.name,
-                int(is_inside.sum()),
-                None if durations is None else float(durations[is_seen][is_inside].sum()),
-                _count_entries(zone, path, is_inside, length) if zone and has_path else None,
-                distance,
-                float(distance * np.mean(scales)) if scales and distance is not None else None,
-            )
-            rows.append(dict(zip((*COLUMNS, *COLUMNS_OF_DISTANCE), values, strict=True)))
-    return rows
+@dataclass(frozen=True)
+class _Presence:
+    """One individual in one zone. All three tables are sums over it, so that they agree.
+
+    Attributes:
+        place: the values of `PLACE`.
+        inside: the indices of the predicted frames in which it is there.
+        entries: (V,) the positions in ``inside`` at which a visit begins; None if unknown.
+        ways: the pixels that it walks in each frame of ``inside``; None if unknown.
+        scale: centimetres per pixel; None if unknown.
+    """
+
+    place: tuple[str, str, str]
+    inside: Array
+    entries: Array | None
+    ways: Array | None
+    scale: float | None
+
+    def sum_distances(self, start: int, stop: int) -> tuple[float | None, float | None]:
+        """Return the pixels and centimetres between two positions in ``inside``."""
+        if self.ways is None:
+            return None, None
+        pixels = float(self.ways[start:stop].sum())
+        return pixels, None if self.scale is None else pixels * self.scale
+
+    def sum_measures(self, start: int, stop: int, seconds: float | None) -> tuple[Any, ...]:
+        """Return the values of `MEASURES` between two positions in ``inside``."""
+        entries = None
+        if self.entries is not None:
+            entries = int(self.entries.searchsorted(stop) - self.entries.searchsorted(start))
+        return stop - start, seconds, entries, *self.sum_distances(start, stop)
 
 
-def _find_centres(tracks: TracksLike, individual: int) -> tuple[Array, float]:
-    """Return the places (P, 2) of an individual, NaN where it is absent, and its length."""
-    xy = tracks.xy[tracks.predicted, individual].astype(float)
-    is_seen = np.isfinite(xy[..., 0]).any(axis=1)
-    length = measure_length(xy[is_seen], tracks.sizes)
-    centres = np.ma.masked_invalid(xy).mean(axis=1).filled(np.nan)
-    names = [name.casefold() for name in tracks.names]
-    if name := next((name for name in CENTRE_NAMES if name in names), None):
-        centres = np.where(np.isnan(own := xy[:, names.index(name)]), centres, own)
-    return centres, length
+class ZoneMeasures:
+    """The rows of ``Tracks.measure_zones`` and ``Tracks.list_visits``, which describe them.
+
+    Attributes:
+        durations: of the predicted frames; None if the tracks have no times.
+    """
+
+    def __init__(self, tracks: TracksLike) -> None:
+        self.durations = find_durations(tracks)
+        self._frames = np.arange(len(tracks.xy))[tracks.predicted]
+        self._presences = [
+            presence
+            for n in range(tracks.xy.shape[1])
+            for presence in _find_presences(tracks, n, self.durations)
+        ]
+
+    def sum_all(self) -> list[dict[str, Any]]:
+        """Return a row of `ZONE_COLUMNS` for each individual and zone."""
+        rows = []
+        for each in self._presences:
+            measures = each.sum_measures(0, len(each.inside), self._sum_seconds(each.inside))
+            rows.append(dict(zip(ZONE_COLUMNS, (*each.place, *measures), strict=True)))
+        return rows
+
+    def sum_bins(self, bin_seconds: float) -> list[dict[str, Any]]:
+        """Return a row of `BIN_COLUMNS` for each individual, zone and bin of time.
+
+        Raises:
+            ValueError: the length is not positive, or the tracks have no times.
+        """
+        if not ROUNDING_S < bin_seconds < math.inf:
+            raise ValueError(f"a bin cannot last {bin_seconds} seconds. Give a positive number.")
+        if self.durations is None:
+            raise ValueError("these tracks have no times. Give `fps` to zoo.predict.")
+        starts, seconds, _ = self.durations
+        width = bin_seconds * max(math.ceil((seconds.max() - ROUNDING_S) / bin_seconds), 1)
+        ends = starts + np.maximum(seconds - 2 * ROUNDING_S, 0)
+        edges = width * np.unique((np.r_[starts, ends] + ROUNDING_S) // width)
+        rows = []
+        for each in self._presences:
+            bounds = [*starts[each.inside].searchsorted(edges - ROUNDING_S), len(each.inside)]
+            elapsed = np.cumsum(np.r_[0, seconds[each.inside]])[bounds]
+            # The frame that spans the start of a bin gives it the rest of its time.
+            frame_ends = np.r_[-np.inf, (starts + seconds)[each.inside]][bounds[:-1]]
+            elapsed[:-1] -= np.maximum(frame_ends - edges, 0)
+            for b, edge in enumerate(edges.tolist()):
+                spent = max(float(elapsed[b + 1] - elapsed[b]), 0.0)
+                measures = each.sum_measures(int(bounds[b]), int(bounds[b + 1]), spent)
+                values = *each.place, edge, edge + width, *measures
+                rows.append(dict(zip(BIN_COLUMNS, values, strict=True)))
+        return rows
+
+    def list_visits(self) -> list[dict[str, Any]]:
+        """Return a row of `VISIT_COLUMNS` for each visit, by individual, zone and time."""
+        rows = []
+        for each in self._presences:
+            entries = [] if each.entries is None else each.entries.tolist()
+            for start, stop in zip(entries, [*entries[1:], len(each.inside)]):
+                inside = each.inside[start:stop]
+                first, last = inside[[0, -1]]
+                times: tuple[float | None, float | None] = None, None
+                if self.durations is not None:
+                    starts, seconds, _ = self.durations
+                    times = float(starts[first]), float(starts[last] + seconds[last])
+                values = (
+                    *each.place,
+                    *self._frames[[first, last]].tolist(),
+                    *times,
+                    self._sum_seconds(inside),
+                    *each.sum_distances(start, stop),
+                )
+                rows.append(dict(zip(VISIT_COLUMNS, values, strict=True)))
+        return rows
+
+    def _sum_seconds(self, inside: Array) -> float | None:
+        return None if self.durations is None else float(self.durations.seconds[inside].sum())
 
 
-def _count_entries(zone: Region, path: Array, is_inside: Array, length: float) -> int:
-    """Count the visits of a path (S, 2); one ends when the path is clearly outside."""
+def _find_presences(
+    tracks: TracksLike, individual: int, durations: FrameDurations | None
+) -> Iterator[_Presence]:
+    """Yield an individual in its whole arena, and in each of its zones."""
+    centres, length = find_centres(tracks, individual)
+    seen = np.flatnonzero(np.isfinite(centres[:, 0]))
+    path = centres[seen]
+    ways = None if tracks.may_be_unrelated else _measure_ways(path, seen, durations, length)
+    name = tracks.individuals[individual] if tracks.individuals else str(individual + 1)
+    region = None if tracks.regions is None else tracks.regions.region_of(individual)
+    owner = name, "" if region is None else region.name
+    zones = select_zones(tracks.zones, region)
+    scales = [zone.width_cm / np.ptp(zone.corners[:, 0]) for zone in zones if zone.width_cm]
+    scale = float(np.mean(scales)) if scales else None
+    yield _Presence((*owner, ANYWHERE), seen, None, ways, scale)
+    for zone in zones:
+        is_inside = zone.contains(path)
+        entries = None if ways is None else _find_entries(zone, path, is_inside, length)
+        own = None if ways is None else ways[is_inside]
+        yield _Presence((*owner, zone.name), seen[is_inside], entries, own, scale)
+
+
+def _measure_ways(
+    path: Array, seen: Array, durations: FrameDurations | None, length: float
+) -> Array:
+    """Return the pixels (S,) that each sighting counts for: half of the step on either side."""
+    pauses = np.zeros(len(seen)) if durations is None else durations.pauses[seen]
+    has_times = durations is not None and (np.diff(durations.starts) > 0).all()
+    times = durations.starts[seen] if durations is not None and has_times else seen
+    steps = measure_steps(path, times, np.diff(pauses) > 0, length)
+    return np.asarray((np.r_[0, steps] + np.r_[steps, 0])[: len(path)] / 2)
+
+
+def _find_entries(zone: Region, path: Array, is_inside: Array, length: float) -> Array:
+    """Return at which of its places inside a path (S, 2) enters, after it was clearly outside."""
     outside = np.ones(zone.frame_size[::-1], np.uint8)
     outside[zone.window] = ~zone.mask
     distances = cv2.distanceTransform(outside, cv2.DIST_L2, cv2.DIST_MASK_3)
     x, y = path.round().clip(0, np.subtract(zone.frame_size, 1)).astype(int).T
-    is_clear = is_inside | (distances[y, x] > EXIT_MARGIN * length)
-    return int((np.diff(is_inside[is_clear].astype(int), prepend=0) == 1).sum())
-
-
-def write_zone_table(tracks: TracksLike, name: str, target: Path) -> None:
-    """Write `measure_zones` atomically, after a column with the ``name`` of the recording."""
-    with (
-        atomic_write(target) as path,
-        path.open("w", encoding="utf-8", errors="surrogateescape", newline="") as file,
-    ):
-        writer = csv.writer(file, delimiter="\t")
-        writer.writerow(["recording", *COLUMNS, *COLUMNS_OF_DISTANCE])
-        for row in measure_zones(tracks):
-            writer.writerow(map(_format_cell, (name, *row.values())))
-
-
-def _format_cell(value: object) -> object:
-    if isinstance(value, str):
-        return escape_cell(value)
-    return f"{value:.3f}" if isinstance(value, float) else value
-
-
-def find_crossings(tracks: TracksLike) -> Iterator[tuple[str, str, int]]:
-    """Yield the two regions, and the frame, of each time that an animal seems to change regions.
-
-    It is then seen for a while in only one of them, and next in only the other one, close by.
-    """
-    if tracks.regions is None or tracks.may_be_unrelated:
-        return
-    frames = np.arange(len(tracks.xy))[tracks.predicted]
-    paths = {n: _find_centres(tracks, n) for n in range(tracks.xy.shape[1])}
-    seen = {n: np.isfinite(centres[:, 0]) for n, (centres, _) in paths.items()}
-    stays_away = [
-        n for n, is_seen in seen.items() if MIN_STAY_FRAMES <= (~is_seen).sum() < len(frames)
-    ]
-    for a, b in permutations(stays_away, 2):
-        left, entered = tracks.regions.region_of(a), tracks.regions.region_of(b)
-        if left == entered:
-            continue
-        states = seen[a] + 2 * seen[b]  # neither, only the first, only the second, or both
-        bounds = np.flatnonzero(np.diff(states, prepend=-1, append=-1)).tolist()
-        stays = [(i, j) for i, j in pairwise(bounds) if states[i] and j - i >= MIN_STAY_FRAMES]
-        for (before, stop), (start, _) in pairwise(stays):
-            (first, length), (second, _) = paths[a], paths[b]
-            is_near = np.linalg.norm(first[stop - 1] - second[start]) < MAX_CROSSING * length
-            if (states[before], states[start]) == (1, 2) and is_near:
-                yield left.name, entered.name, int(frames[start])
+    margin = EXIT_MARGIN * length if math.isfinite(length) else 0.0
+    exits = np.cumsum(~is_inside & (distances[y, x] > margin))
+    return np.flatnonzero(np.diff(exits[is_inside], prepend=-1))

@@ -12,7 +12,7 @@ from registry.instances import PossibleIdSwitch
 from tests.support.tiny.tracks import make_tracks
 from zoo.results.output_folder import OutputFolder
 
-ALL = {field.name for field in fields(zoo.Tracks)} - {"xy", "scores"}
+ALL = {field.name for field in fields(zoo.Tracks) if field.init} - {"xy", "scores"}
 KEPT = {  # by the end of a file's name, the fields that the docstring of `load` promises
     ".npz": ALL,
     ".csv": {"frames", "sizes"},
