@@ -22,10 +22,11 @@ from registry.runtime.distributed import init_independent_ranks
 from registry.runtime.precision import EXACT, NetworkPrecision
 from registry.runtime.progress import write_line
 from registry.type_aliases import PathLike
-from zoo.inference.corrections import keep_corrected_frames, keep_corrections, read_swaps
+from zoo.inference.corrections import keep_corrected_frames, keep_corrections
 from zoo.inference.inputs import Source, check_source, list_inputs, locate, open_input
 from zoo.inference.masks import check_has_masks, with_masks
 from zoo.inference.predictor import Predictor
+from zoo.inference.swaps import read_swaps
 from zoo.models.load import as_model, best_device
 from zoo.models.model import Model
 from zoo.results.corrected_frames import read_corrections
@@ -357,21 +358,24 @@ def _write_results(
         check_has_masks(predictor.model, recording)
     mask_files = MaskFiles.reserve(folder, name, recording, masks, cutout)
     earlier = EarlierResult.read(folder.root, name)
-    swap_frames, proofread = read_swaps(folder.root, name, predictor.model.keypoints["names"])
+    work = folder.earlier_work
+    keypoints = predictor.model.keypoints["names"]
+    swaps = read_swaps(earlier.record, work, recording, keypoints, predictor.discovered_by)
     read_corrections(folder.root / (name + CORRECTIONS_SUFFIX))  # a damaged one is named at once
-    prediction = predictor.run(recording, name, resume_files, proofread)
+    prediction = predictor.run(recording, name, resume_files, swaps.poses)
     tracks = prediction.tracks
     if masks or cutout:
         tracks = with_masks(tracks, recording, predictor.model, predictor.batch_size)
     # Programs read the CSV by position, and that of a prepared set has no width and height.
     size_columns = not recording.is_prepared or recording.is_single_image
     renewed = folder.earlier_formats(name, earlier)
-    tracks, is_proofread = keep_corrections(
-        folder.root,
+    tracks, is_proofread, swap_frames = keep_corrections(
+        work,
         name,
-        keep_corrected_frames(folder.root, name, tracks),
+        keep_corrected_frames(work, name, tracks, predictor.discovered_by),
         (*formats, *renewed),
         size_columns=size_columns,
+        swaps=swaps,
         is_anchored=prediction.is_proofread,
     )
     if tracks.times is None and (recording.reader or FORMATS_WITH_TIMES.intersection(formats)):
@@ -392,7 +396,8 @@ def _write_results(
         formats,
         size_columns=size_columns,
         is_proofread=is_proofread,
-        swap_frames=swap_frames if is_proofread else (),
+        swap_frames=swap_frames,
+        discovered_by=predictor.discovered_by,
         renewed=renewed,
         earlier=earlier.digests,
     )

@@ -461,6 +461,11 @@ class Predictor:
         )
         return EstimateLog(chain.pose.shape, file, ascii(key), chain.pose.precision)
 
+    @property
+    def discovered_by(self) -> str:
+        """The digest of the weights if they have discovered the keypoints; '' for named ones."""
+        return self._weights_digest if self.model.keypoints.get("semantics") == "discovered" else ""
+
     @cached_property
     def _weights_digest(self) -> str:
         digest = hashlib.sha256()  # the files of interrupted predictions hold it

@@ -4,11 +4,15 @@ It is a file of its own, which outlasts the predictions that it was made on. It 
 format, so that it also serves as labels. A pose there has further keys: its ``individual``
 from 0, the names of its ``undecided`` points, and the points that were ``predicted``. The decided
 points of another model are ``other``. An image has the ``digest`` of the file that shows it.
+
+A discovered keypoint is only a number, which means another part in each model. So the category
+says by which weights its keypoints were ``discovered_by``, and any other one is ``NAME@DIGEST``.
 """
 
 import json
+import re
 import warnings
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
@@ -23,6 +27,7 @@ from registry.assignment import match
 from registry.io.atomic import write_json
 from registry.io.provenance import digest_files
 from registry.type_aliases import Array
+from zoo.results.fingerprint import UNKNOWN_CONTENT, content_of
 from zoo.results.tracks import Tracks
 
 MIN_POSE_PX = 20.0  # a pose counts as at least this large, as one of a single point must
@@ -30,6 +35,8 @@ NUM_NEIGHBOURS = 2  # frames on either side, which tell where an individual belo
 SAME_POINTS = 1e-4  # in sizes of a pose
 # The cost of giving a pose to an individual is its distance, plus the first of these that applies.
 NEAR_ITS_TRACK, WHERE_IT_WAS, ABSENT, ELSEWHERE = 0, 1, 2, 3
+# Points of another model: one that has discovered them, or else one with named or unknown ones.
+OF_ANOTHER_MODEL = re.compile(r"(.*)@([0-9a-f]{64}|)", re.DOTALL)
 SAME_NUMBER_BONUS = 0.01  # in sizes of a pose; it decides where the positions do not
 
 
@@ -75,6 +82,8 @@ def locate(corrections: Corrections, tracks: Tracks) -> dict[int, str]:
 
 def digest_frame(tracks: Tracks, t: int) -> str:
     """Return the digest of the file that shows a frame; '' if it is gone."""
+    if content_of(tracks.source_digest) == UNKNOWN_CONTENT:  # the crops are of a former file
+        return UNKNOWN_CONTENT
     file = tracks.source if isinstance(tracks.source, str) else tracks.source[t]
     if not Path(file).is_file():
         return ""
@@ -85,18 +94,6 @@ def digest_frame(tracks: Tracks, t: int) -> str:
 @cache
 def _digest_file(file: str, *version: int) -> str:
     return digest_files([file])
-
-
-def find_outdated(corrections: Corrections, tracks: Tracks) -> set[str]:
-    """Return the keys of the frames that were corrected on other pictures than the tracks show."""
-    is_video = isinstance(tracks.source, str)
-    frames = {key: t for t, key in locate(corrections, tracks).items()}
-    digests = {key: digest_frame(tracks, frames.get(key, 0)) for key in corrections}
-    return {
-        key
-        for key in (corrections if is_video else frames)
-        if len({digests[key], corrections[key].digest} - {""}) > 1
-    }
 
 
 def apply_corrections(
@@ -117,8 +114,11 @@ def apply_corrections(
     for t, key in frames.items():
         poses = _assign(corrections[key].poses, tracks, t)
         for n in range(tracks.xy.shape[1] * is_new):
-            decided = poses[n].decided if n in poses else {}
-            poses[n] = Pose(decided, read_points(tracks, t, n))
+            pose = poses.get(n, Pose({}, {}))
+            # By these, the points of another model are recognised when it predicts again.
+            waiting = pose.decided.keys() - set(tracks.names)
+            others = {name: point for name, point in pose.predicted.items() if name in waiting}
+            poses[n] = Pose(pose.decided, others | read_points(tracks, t, n))
         renumbered[key] = replace(corrections[key], poses=poses)
         for n, pose in poses.items():
             for name, xy in pose.decided.items():
@@ -193,8 +193,33 @@ def _median(values: Array, axis: int) -> Array:
         return np.asarray(np.nanmedian(values, axis=axis))
 
 
-def read_corrections(file: Path) -> Corrections:
+def rename_points(corrections: Corrections, rename: Callable[[str], str]) -> Corrections:
+    """Return the corrections with a function applied to the name of each keypoint."""
+
+    def convert(pose: Pose) -> Pose:
+        decided = {rename(name): xy for name, xy in pose.decided.items()}
+        return Pose(decided, {rename(name): point for name, point in pose.predicted.items()})
+
+    return {
+        key: replace(frame, poses={n: convert(pose) for n, pose in frame.poses.items()})
+        for key, frame in corrections.items()
+    }
+
+
+def _name_for(name: str, written_for: str, read_for: str) -> str:
+    """Return the plain name of a keypoint of the model ``read_for``, and ``NAME@DIGEST`` else."""
+    found = OF_ANOTHER_MODEL.fullmatch(name)
+    plain, owner = found.groups() if found else (name, written_for)
+    return plain if owner == read_for else f"{plain}@{owner}"
+
+
+def read_corrections(file: Path, discovered_by: str = "") -> Corrections:
     """Read what `write_corrections` wrote; there are none without the file.
+
+    Args:
+        file: ``NAME_corrections.json``.
+        discovered_by: that of the result for which they are read, as in ``ResultRecord``. Only the
+            points that have its meaning get their plain names.
 
     Raises:
         ValueError: it is damaged.
@@ -215,12 +240,16 @@ def read_corrections(file: Path) -> Corrections:
             poses[entry["image_id"]][entry["individual"]] = Pose(
                 decided | entry.get("other", {}), entry["predicted"]
             )
-        return {
+        corrections = {
             image["file_name"].rpartition("/")[2]: CorrectedFrame(
                 poses[image["id"]], image["digest"]
             )
             for image in content["images"]
         }
+        written_for = content["categories"][0].get("discovered_by", "")
+        if written_for == discovered_by:
+            return corrections
+        return rename_points(corrections, lambda name: _name_for(name, written_for, discovered_by))
     except (AttributeError, LookupError, TypeError, ValueError) as error:
         raise ValueError(
             f"'{file}' is damaged, or does not hold corrections of `keypoint-zoo annotate`. "
@@ -228,7 +257,9 @@ def read_corrections(file: Path) -> Corrections:
         ) from error
 
 
-def write_corrections(file: Path, corrections: Corrections, tracks: Tracks) -> None:
+def write_corrections(
+    file: Path, corrections: Corrections, tracks: Tracks, discovered_by: str = ""
+) -> None:
     """Write the corrections of some tracks atomically, or delete the file if there are none."""
     if not corrections:
         file.unlink(missing_ok=True)
@@ -257,6 +288,7 @@ def write_corrections(file: Path, corrections: Corrections, tracks: Tracks) -> N
                 }
             )
     skeleton = [[int(a) + 1, int(b) + 1] for a, b in tracks.edges]
-    category = {"id": 1, "name": "object", "keypoints": names, "skeleton": skeleton}
+    category: dict[str, Any] = {"id": 1, "name": "object", "keypoints": names, "skeleton": skeleton}
+    category |= {"discovered_by": discovered_by} if discovered_by else {}
     content = {"images": images, "annotations": annotations, "categories": [category]}
     write_json(file, content, indent=None)

@@ -24,6 +24,11 @@ def take_fingerprint(source: str | Sequence[str], content: str | None = None) ->
     return "" if content is None else f"{_digest_paths(files)} {content}"
 
 
+def content_of(fingerprint: str) -> str:
+    """Return the part of a fingerprint that does not depend on the paths; "" if it is unknown."""
+    return fingerprint.partition(" ")[2]
+
+
 def check_unchanged(source: str | Sequence[str], fingerprint: str, advice: str) -> None:
     """Raise ValueError if these are the paths of a fingerprint, but their content is another."""
     files = _list_files(source)

@@ -2,6 +2,7 @@
 
 import contextlib
 import csv
+import os
 import shutil
 import tempfile
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -22,7 +23,16 @@ from components.data.media.own_results import (
     name_of_drawn,
 )
 from registry.errors import ConfigError
-from registry.io.atomic import atomic_write, find_stale_files, write_text
+from registry.io.atomic import (
+    WriteError,
+    atomic_write,
+    copy_permissions,
+    find_stale_files,
+    rename_with_retry,
+    shorten,
+    translate_disk_errors,
+    write_text,
+)
 from registry.io.folders import (
     CLIP,
     FileKind,
@@ -36,6 +46,7 @@ from registry.migrations.results import FORMER_RECORD_SUFFIXES
 from registry.runtime.precision import EXACT, LOWER_PRECISIONS
 from registry.runtime.progress import write_line
 from registry.wording import list_some
+from zoo.results.earlier_work import EarlierWork
 from zoo.results.result_record import (
     PRECISION_SUFFIX,
     RECORD_SUFFIX,
@@ -47,6 +58,7 @@ from zoo.results.zone_tables import ZONE_SUFFIXES, make_zone_tables
 from zoo.results.zones import BIN_COLUMNS, VISIT_COLUMNS, ZONE_COLUMNS
 
 DOUBTFUL_SUFFIX = "_doubtful.csv"
+PENDING_RECORD = "pending.npz"
 TABLE = FileKind("table", (".csv",), rb"\A(\xef\xbb\xbf)?file,")
 # An overlay or a cut-out by its note, a table that an interrupted call has left by its header, and
 # the file that names a precision.
@@ -100,6 +112,7 @@ class OutputFolder:
 
     def __init__(self, root: Path, inputs: Iterable[str | Path]) -> None:
         self.root = root
+        self.earlier_work = EarlierWork(root)
         self._protected = set(map(realpath, inputs))
         self._recordings: dict[str, Path] = {}  # by the name of their results
         self._is_clean = False
@@ -179,7 +192,7 @@ class OutputFolder:
         for format_name, (suffix, _) in FORMATS.items():
             path = self.root / f"{name}_landmarks{suffix}"
             is_recorded = path.name in earlier.digests and self._is_result(path)
-            if is_recorded and sha256(path) == earlier.digests[path.name]:
+            if is_recorded and sha256(path) in (earlier.digests[path.name], *earlier.replaced):
                 with contextlib.suppress(ConfigError):  # its library is gone
                     check_formats([format_name])
                     formats.append(format_name)
@@ -209,15 +222,18 @@ class OutputFolder:
         size_columns: bool = True,
         is_proofread: bool = False,
         swap_frames: Sequence[int] = (),
+        discovered_by: str = "",
         renewed: Sequence[str] = (),
         earlier: Mapping[str, str] | None = None,
     ) -> list[Path]:
         """Write the CSV and one file per format, then the further files that some formats have.
 
+        None is replaced before all are complete.
+
         ``NAME_tracks.npz`` is the record, from which a correction writes all files anew. Several
         tracked individuals also get ``NAME_doubtful.csv``, the moments at which identities may be
-        wrong, and tracks with regions or zones get the tables of `make_zone_tables`. These are not among
-        the returned paths, which programs read by position.
+        wrong, and tracks with regions or zones get the tables of `make_zone_tables`. These are
+        not among the returned paths, which programs read by position.
 
         Args:
             name: from `result_name`.
@@ -226,6 +242,7 @@ class OutputFolder:
             size_columns: give the CSV the columns ``width`` and ``height``, if they are known.
             is_proofread: whether a person has corrected the identities.
             swap_frames: from which on they did so.
+            discovered_by: as in `ResultRecord`.
             renewed: further formats, whose files are not among the returned paths either.
             earlier: the digests of the result that this one replaces. Those of its files that this
                 one lacks are removed, or named if they are edited or have no digest. None is for
@@ -233,49 +250,62 @@ class OutputFolder:
         """
         requested = list(dict.fromkeys(("csv", *formats)))
         formats = list(dict.fromkeys((*requested, *renewed)))
-        contents = {
-            "csv": tracks if size_columns else replace(tracks, sizes=None),
-            "nwb": tracks.individual(0),
-        }
-        # If this call is interrupted, these would describe other results than those beside them.
-        if is_proofread:  # the record holds the only copy of the corrections, so it is never gone
-            pending = ResultRecord(tracks, formats, size_columns, {}, (), True, swap_frames)
-            pending.write(self.check_free(name + RECORD_SUFFIX))
-        else:
-            self._remove_outdated(name + RECORD_SUFFIX)
+        record_file = self.reserve(name + RECORD_SUFFIX)
+        with self._staging_folder(name) as stage:
+            made = _write_tables(stage, name, tracks, formats, size_columns)
+            paths = {file: self.reserve(file) for file in made}
+            files = {file: sha256(stage / file) for file in made}
+            record = ResultRecord(
+                tracks,
+                formats,
+                size_columns,
+                files,
+                is_proofread=is_proofread,
+                swap_frames=swap_frames,
+                discovered_by=discovered_by,
+            )
+            record.write(stage / record_file.name)
+            # The record comes first, and knows the files of both results. So whichever command
+            # follows an interruption can finish the work.
+            present = {sha256(path) for path in paths.values() if path.is_file()}
+            if replaced := sorted(present.difference(files.values())):
+                replace(record, replaced=replaced).write(stage / PENDING_RECORD)
+            self._remove_outdated_tables(name, formats, earlier)
+            _move(stage / (PENDING_RECORD if replaced else record_file.name), record_file)
+            for file, path in paths.items():
+                _move(stage / file, path)
+            if replaced:
+                _move(stage / record_file.name, record_file)
+        for suffix in FORMER_RECORD_SUFFIXES:
+            self._remove_outdated(name + suffix)
+        return [paths[file] for file, format_name in made.items() if format_name in requested]
+
+    @contextlib.contextmanager
+    def _staging_folder(self, name: str) -> Iterator[Path]:
+        """Yield an empty hidden folder for a result, whose only writer may reuse its name."""
+        stage = self.root / f".{shorten(name)}.staged"
+        shutil.rmtree(stage, ignore_errors=True)  # of a killed writer
+        try:
+            with translate_disk_errors(self.root):
+                self.root.mkdir(parents=True, exist_ok=True)
+                stage.mkdir(0o700)  # the files that it replaces may be private
+            yield stage
+        except WriteError as error:
+            raise WriteError(str(error).replace(stage.name + os.sep, "")) from error
+        finally:
+            shutil.rmtree(stage, ignore_errors=True)
+
+    def _remove_outdated_tables(
+        self, name: str, formats: Sequence[str], earlier: Mapping[str, str] | None
+    ) -> None:
+        """Delete the tables of an earlier result that are not reserved for the new one."""
         self._remove_outdated(name + DOUBTFUL_SUFFIX)
-        made = []  # the format and the path of each file
-        for format_name in formats:
-            path = self.reserve(f"{name}_landmarks{FORMATS[format_name][0]}")
-            write_result(to_labels(contents.get(format_name, tracks)), format_name, path)
-            made.append((format_name, path))
-        for format_name in formats:
-            if format_name == "nwb":
-                # Each further individual gets its own file, as ndx-pose's readers require.
-                for index in range(1, tracks.xy.shape[1]):
-                    path = self.reserve(f"{name}_landmarks_individual{index + 1}.nwb")
-                    write_result(to_labels(tracks.individual(index)), "nwb", path)
-                    made.append(("nwb", path))
-            elif format_name in DEEPLABCUT_SUFFIXES:
-                path = self._write_as_deeplabcut_does(name, tracks, format_name)
-                made.append((format_name, path))
-        has_identities = tracks.tracked and tracks.xy.shape[1] > 1
-        written = [path for _, path in made]
-        if has_identities or tracks.doubtful:
-            written.append(self.reserve(name + DOUBTFUL_SUFFIX))
-            write_doubtful(tracks, written[-1])
-        for suffix, table in make_zone_tables(tracks).items():
-            written.append(self.reserve(name + suffix))
-            table.write(name, written[-1])
-        files = {self._relative(path): sha256(path) for path in written}
+        for format_name in DEEPLABCUT_SUFFIXES.keys() & formats:
+            for file in _name_as_deeplabcut_does(name, format_name):
+                self._remove_outdated(file)  # consumers would read it in place of the new one
         if earlier is not None:
             others = map(self._relative, filter(self._is_result, self._possible_tables(name)))
             remove_outdated(self.root, {file: earlier.get(file, "") for file in others})
-        record = ResultRecord(tracks, formats, size_columns, files, (), is_proofread, swap_frames)
-        record.write(self.reserve(name + RECORD_SUFFIX))
-        for suffix in FORMER_RECORD_SUFFIXES:
-            self._remove_outdated(name + suffix)
-        return [path for format_name, path in made if format_name in requested]
 
     def record_precision(self, name: str, precision: str) -> None:
         """Write ``NAME_precision.txt``; a result in float32 has no such file."""
@@ -288,11 +318,12 @@ class OutputFolder:
         """Yield the paths that any format can give to the results of a name."""
         yield from (self.root / f"{name}_landmarks{suffix}" for suffix, _ in FORMATS.values())
         yield from (self.root / (name + suffix) for suffix in ZONE_SUFFIXES)
-        for format_name, suffix in DEEPLABCUT_SUFFIXES.items():
-            for tracker in ("", "_el"):
-                yield self.root / format_name / f"{name}{DEEPLABCUT_SCORER}{tracker}{suffix}"
+        for format_name in DEEPLABCUT_SUFFIXES:
+            yield from (self.root / file for file in _name_as_deeplabcut_does(name, format_name))
         others = (self.root / f"{name}_landmarks_individual{n}.nwb" for n in count(2))
-        yield from takewhile(Path.is_file, others)
+        yield from takewhile(
+            lambda path: path.is_file() or realpath(path) in self._protected, others
+        )
 
     def _is_result(self, path: Path) -> bool:
         """Return whether a file exists, and is neither an input nor written by this command."""
@@ -305,21 +336,58 @@ class OutputFolder:
         if realpath(self.root / file_name) not in self._protected:
             (self.root / file_name).unlink(missing_ok=True)
 
-    def _write_as_deeplabcut_does(self, name: str, tracks: Tracks, format_name: str) -> Path:
-        """Write ``FORMAT/<video><scorer>.*``.
 
-        DeepLabCut looks for that name, with ``_el`` (its default tracker) for several animals.
-        SimBA takes what precedes ``DLC_`` as the video's name. keypoint-MoSeq reads every table in
-        a folder, so each format has a folder to itself.
-        """
-        tracker, other_tracker = ("_el", "") if tracks.xy.shape[1] > 1 else ("", "_el")
-        suffix = DEEPLABCUT_SUFFIXES[format_name]
-        stem = f"{format_name}/{name}{DEEPLABCUT_SCORER}"
-        path = self.reserve(f"{stem}{tracker}{suffix}")
-        write_result(to_labels(tracks), format_name, path, scorer=DEEPLABCUT_SCORER)
-        # consumers would read it beside, or in place of, this
-        self._remove_outdated(f"{stem}{other_tracker}{suffix}")
-        return path
+def _write_tables(
+    folder: Path, name: str, tracks: Tracks, formats: Sequence[str], size_columns: bool
+) -> dict[str, str]:
+    """Write all tables of a result; return the format of each, or '', by its path in the folder."""
+    made: dict[str, str] = {}
+
+    def write(file: str, format_name: str, content: Tracks, **options: str) -> None:
+        write_result(to_labels(content), format_name, folder / file, **options)
+        made[file] = format_name
+
+    contents = {
+        "csv": tracks if size_columns else replace(tracks, sizes=None),
+        "nwb": tracks.individual(0),
+    }
+    for each in formats:
+        write(f"{name}_landmarks{FORMATS[each][0]}", each, contents.get(each, tracks))
+    count = tracks.xy.shape[1]
+    for each in formats:
+        if each == "nwb":
+            # Each further individual gets its own file, as ndx-pose's readers require.
+            for n in range(1, count):
+                write(f"{name}_landmarks_individual{n + 1}.nwb", each, tracks.individual(n))
+        elif each in DEEPLABCUT_SUFFIXES:
+            of_one, of_several = _name_as_deeplabcut_does(name, each)
+            write(of_several if count > 1 else of_one, each, tracks, scorer=DEEPLABCUT_SCORER)
+    if (tracks.tracked and count > 1) or tracks.doubtful:
+        write_doubtful(tracks, folder / (name + DOUBTFUL_SUFFIX))
+        made[name + DOUBTFUL_SUFFIX] = ""
+    for suffix, table in make_zone_tables(tracks).items():
+        table.write(name, folder / (name + suffix))
+        made[name + suffix] = ""
+    return made
+
+
+def _name_as_deeplabcut_does(name: str, format_name: str) -> tuple[str, str]:
+    """Return ``FORMAT/<video><scorer>.*`` for one animal, and for several.
+
+    DeepLabCut looks for that name, with ``_el`` (its default tracker) for several animals.
+    SimBA takes what precedes ``DLC_`` as the video's name. keypoint-MoSeq reads every table in
+    a folder, so each format has a folder to itself.
+    """
+    stem = f"{format_name}/{name}{DEEPLABCUT_SCORER}"
+    suffix = DEEPLABCUT_SUFFIXES[format_name]
+    return stem + suffix, f"{stem}_el{suffix}"
+
+
+def _move(staged: Path, target: Path) -> None:
+    with translate_disk_errors(target):
+        target.parent.mkdir(exist_ok=True)
+        copy_permissions(target, staged)
+        rename_with_retry(os.replace, staged, target)
 
 
 def write_doubtful(tracks: Tracks, target: Path) -> None:

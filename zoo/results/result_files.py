@@ -75,7 +75,7 @@ class ResultFiles:
         check_formats(self._record.formats)
         self._check_unchanged([self.table.name, *self._record.files])
         written = locate_recording(self._record.tracks, recording)
-        corrections = read_corrections(self.corrections_file)
+        corrections = read_corrections(self.corrections_file, self._record.discovered_by)
         self.tracks, self.corrections = apply_corrections(corrections, written)
         self._is_behind = not np.array_equal(self.tracks.xy, written.xy, equal_nan=True)
         self.has_changed = False
@@ -161,7 +161,9 @@ class ResultFiles:
 
     def _write_corrections(self, corrections: Corrections) -> None:
         self._check_sole_writer()
-        write_corrections(self.corrections_file, corrections, self.tracks)
+        write_corrections(
+            self.corrections_file, corrections, self.tracks, self._record.discovered_by
+        )
         self.corrections, self._known_digests = corrections, self._digest_own_files()
 
     def _write(
@@ -189,6 +191,7 @@ class ResultFiles:
                 is_proofread=self._record.is_proofread or bool(swaps),
                 swap_frames=sorted({*self._record.swap_frames, *swaps}),
                 origin=self._record.origin,
+                discovered_by=self._record.discovered_by,
             )
             record.write(staged_record)
             if is_changed and self._overlay.is_file():

@@ -8,9 +8,10 @@ import contextlib
 import json
 import os
 import zlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields
 from pathlib import Path
+from typing import Any
 from zipfile import BadZipFile
 
 import numpy as np
@@ -52,6 +53,11 @@ class EarlierResult:
             return cls(record.files, source_files(record.tracks)[0], record)
         return cls(*read_former_record(root, name))
 
+    @property
+    def replaced(self) -> Sequence[str]:
+        """The SHA-256 of the files before it, which an interrupted write may have left."""
+        return self.record.replaced if self.record else ()
+
     def is_of_another_recording(self, tracks: Tracks) -> bool:
         """Return whether it was made from a file that still exists, and is not that of `tracks`."""
         sources = source_files(tracks)
@@ -72,6 +78,8 @@ class ResultRecord:
         is_proofread: whether a person has swapped individuals in these tracks.
         swap_frames: the first frame of each of these swaps, as far as they are known.
         origin: the SHA-256 of the file that the result began as, if ``predict`` did not write it.
+        discovered_by: the digest of the weights that have discovered the keypoints. It is '' for
+            named keypoints, which mean the same in every model, and if it is unknown.
     """
 
     tracks: Tracks
@@ -82,6 +90,7 @@ class ResultRecord:
     is_proofread: bool = False
     swap_frames: Sequence[int] = ()
     origin: str = ""
+    discovered_by: str = ""
 
     def write(self, path: Path) -> None:
         """Write the arrays, and the rest as JSON in the array ``about``, atomically."""
@@ -97,14 +106,25 @@ class ResultRecord:
         Raises:
             ValueError: the file is damaged, or is something else.
         """
-        try:
-            with path.open("rb") as file, np.load(file) as stored:
-                about = json.loads(stored["about"].item())
+        with _explain_damage(path):
+            about = read_about(path)
             about = {"is_proofread": bool(about["replaced"]), **about}  # only a swap replaces files
             known = {each.name: about[each.name] for each in fields(cls) if each.name in about}
             return cls(from_labels(read_npz(path)), **known)
-        except (BadZipFile, EOFError, KeyError, TypeError, ValueError, zlib.error) as error:
-            raise ValueError(
-                f"'{path}' is damaged, or was not written by `keypoint-zoo predict`. Copy it "
-                "again, or repeat the prediction."
-            ) from error
+
+
+def read_about(path: Path) -> dict[str, Any]:
+    """Return all of a record but its arrays; errors are those of ``ResultRecord.read``."""
+    with _explain_damage(path), path.open("rb") as file, np.load(file) as stored:
+        return dict(json.loads(stored["about"].item()))
+
+
+@contextlib.contextmanager
+def _explain_damage(path: Path) -> Iterator[None]:
+    try:
+        yield
+    except (BadZipFile, EOFError, KeyError, TypeError, ValueError, zlib.error) as error:
+        raise ValueError(
+            f"'{path}' is damaged, or was not written by `keypoint-zoo predict`. Copy it "
+            "again, or repeat the prediction."
+        ) from error

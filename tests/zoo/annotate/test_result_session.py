@@ -24,6 +24,7 @@ from zoo.annotate.result_session import ResultSession
 from zoo.annotate.session import AnnotationSession
 from zoo.cli import main, web_server
 from zoo.inference.corrections import keep_corrected_frames
+from zoo.results.earlier_work import EarlierWork
 from zoo.results.output_folder import OutputFolder
 from zoo.results.tracks import Tracks
 
@@ -355,7 +356,7 @@ def test_a_mended_exchange_stays_mended_in_a_new_prediction(truth, new):
     correct(ResultSession(TABLE), 5, *(map(tuple, pose.tolist()) for pose in still.xy[5]))
     order = [1, 2, 0] if new == "in another order" else [0, 1, 2]
     xy = wrong.xy if new == "the same" else still.xy[:, order] + 1
-    kept = keep_corrected_frames(Path("out"), "clip", replace(still, xy=xy))
+    kept = keep_corrected_frames(EarlierWork(Path("out")), "clip", replace(still, xy=xy))
     np.testing.assert_allclose(kept.xy[5], still.xy[5, order], atol=1e-3)
 
 
@@ -363,7 +364,7 @@ def test_an_added_animal_takes_a_free_place_and_is_restored_to_the_new_predictio
     OutputFolder(Path("out"), []).write("clip", truth, [])
     correct(ResultSession(TABLE), 110, [(3, 4), (5, 6)], [(71, 21), None], NOTHING)
     new = replace(truth, xy=truth.xy[:, ::-1] + 1, scores=truth.scores[:, ::-1])
-    kept = keep_corrected_frames(Path("out"), "clip", new)
+    kept = keep_corrected_frames(EarlierWork(Path("out")), "clip", new)
     np.testing.assert_allclose(kept.xy[110, [0, 2]], [new.xy[110, 0], [(3, 4), (5, 6)]], atol=1e-3)
     OutputFolder(Path("out"), []).write("clip", kept, [])
     correct(ResultSession(TABLE), 110, NOTHING, NOTHING, NOTHING)
@@ -373,10 +374,30 @@ def test_an_added_animal_takes_a_free_place_and_is_restored_to_the_new_predictio
 def test_the_points_of_another_model_wait_without_becoming_labels(truth):
     OutputFolder(Path("out"), []).write("clip", truth, [])
     correct(ResultSession(TABLE), 5, [(3, 4), None], NOTHING, NOTHING)
-    keep_corrected_frames(Path("out"), "clip", replace(truth, names=["a", "b"]))
+    keep_corrected_frames(EarlierWork(Path("out")), "clip", replace(truth, names=["a", "b"]))
     [category] = json.loads(Path("out/clip_corrections.json").read_text())["categories"]
     assert category["keypoints"] == ["a", "b"]
-    assert keep_corrected_frames(Path("out"), "clip", truth).xy[5, 0, 0].tolist() == [3, 4]
+    assert keep_corrected_frames(EarlierWork(Path("out")), "clip", truth).xy[5, 0, 0].tolist() == [
+        3,
+        4,
+    ]
+
+
+@pytest.mark.parametrize("first", ["a" * 64, ""], ids=["known", "unknown"])
+def test_a_discovered_point_belongs_to_its_model(truth, first):
+    def predict(tracks, model):
+        kept = keep_corrected_frames(EarlierWork(Path("out")), "clip", tracks, model)
+        OutputFolder(Path("out"), []).write("clip", kept, [], discovered_by=model)
+        return ResultSession(TABLE).results.tracks.xy
+
+    predict(truth, first)
+    correct(ResultSession(TABLE), 5, [(3, 4), None], NOTHING, NOTHING)
+    other = replace(truth, xy=truth.xy[:, :, ::-1])
+    np.testing.assert_array_equal(predict(other, "b" * 64), other.xy)
+    correct(ResultSession(TABLE), 5, [(7, 8), None], NOTHING, NOTHING)
+    assert predict(replace(truth, xy=truth.xy + 0.3), "a" * 64)[5, 0, 0].tolist() == [3, 4]
+    assert predict(other, "b" * 64)[5, 0, 0].tolist() == [7, 8]
+    assert predict(other, "c" * 64)[5, 0, 0].tolist() == [7, 8]  # an export of the second
 
 
 @pytest.mark.parametrize("format", ["csv", "tidy"])

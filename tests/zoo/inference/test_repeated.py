@@ -2,6 +2,7 @@
 
 import csv
 import hashlib
+import os
 from pathlib import Path
 
 import cv2
@@ -10,6 +11,7 @@ import pytest
 from PIL import Image, ImageOps
 
 import zoo
+from components.data.formats import result_formats
 from components.data.media.images import convert_exif_points
 from components.data.media.video_writer import write_video
 from tests.support.tiny.colour_animals import draw, make_model, truth
@@ -96,7 +98,89 @@ def test_swaps_outlast_a_part_that_lacks_them(predict):
     np.testing.assert_allclose(zoo.Tracks.load(table).xy, expected, atol=1e-3)
 
 
-@pytest.mark.parametrize("end", ["tracks.npz", "zones.tsv", "doubtful.csv", "landmarks.png"])
+@pytest.mark.slow
+def test_corrections_and_swaps_follow_the_content_of_a_video(predict):
+    def load(name):
+        assert predict(f"{name}.mp4", "--individuals", "2") == 0
+        return zoo.Tracks.load(f"out/{name}_landmarks.csv").xy
+
+    frames = [draw(p[np.isfinite(p[:, 0, 0])]) for p in truth()[:14]]
+    write_video("clip.mp4", frames[:12], 25)
+    load("clip")
+    results = ResultFiles("out")
+    results.swap(0, 1, 9)
+    results.correct(1, np.array([[(5, 6), (np.nan, np.nan)], [(np.nan, np.nan)] * 2]))
+    expected = results.tracks.xy
+    Path("clip.mp4").rename("moved.mp4")
+    write_video("clip.mp4", frames[1:], 25)
+    trimmed = zoo.predict(make_model(), "clip.mp4", num_individuals=2).xy
+    np.testing.assert_allclose(load("clip"), trimmed, atol=1e-3)
+    np.testing.assert_allclose(load("moved"), expected, atol=1e-3)
+    ResultFiles("out/moved_landmarks.csv").correct(1, np.full((2, 2, 2), np.nan))
+    assert load("moved")[1, 0, 0, 0] > 20  # what was taken back does not return
+    Path("moved.mp4").replace("clip.mp4")
+    np.testing.assert_allclose(load("clip"), expected, atol=1e-3)
+
+
+def test_a_correction_follows_its_photo_to_another_name(predict, tmp_path):
+    save_photos(tmp_path / "photos", 2)
+    assert predict("photos", "--individuals", "1") == 0
+    ResultFiles("out").correct(0, np.array([[(5, 6), (7, 8.0)]]))
+    Path("photos/0.png").rename("photos/2.png")
+    Path("photos/1.png").rename("photos/0.png")
+    assert predict("photos", "photos/2.png", "--individuals", "1") == 0
+    xy = [zoo.Tracks.load(f"out/{name}_landmarks.csv").xy[:, 0] for name in ("photos", "2")]
+    np.testing.assert_allclose(np.r_[*xy], [np.add(POSE, 10), *[[(5, 6), (7, 8)]] * 2], atol=2)
+
+
+@pytest.mark.slow
+def test_swaps_keep_their_images_when_earlier_ones_are_added(predict):
+    Path("photos").mkdir()
+    poses = truth()[:5].repeat(2, axis=0)
+    words = "photos", "--individuals", "2", "--fps", "25"
+    for t in range(2, 10):
+        cv2.imwrite(f"photos/{t}.png", draw(poses[t])[..., ::-1])
+    assert predict(*words) == 0
+    (results := ResultFiles("out")).swap(0, 1, 4)
+    for t in range(2):
+        cv2.imwrite(f"photos/{t}.png", draw(poses[t])[..., ::-1])
+    assert predict(*words) == 0
+    xy = zoo.Tracks.load("out/photos_landmarks.csv").xy
+    np.testing.assert_allclose(xy[2:], results.tracks.xy, atol=1)
+
+
+@pytest.mark.parametrize("fails", ["writing", "renaming"])
+def test_all_formats_agree_after_a_failure(predict, tmp_path, monkeypatch, fails):
+    def fail(*_):
+        raise OSError("disk full")
+
+    def rename(source, target, original=os.replace):
+        (fail if target == Path("out/photos_landmarks.json") else original)(source, target)
+
+    def load_both():
+        return [zoo.Tracks.load(f"out/photos_landmarks.{end}").xy for end in ("csv", "json")]
+
+    save_photos(tmp_path / "photos", 2)
+    words = "photos", "--individuals", "1"
+    assert predict(*words, "--format", "coco") == 0
+    cv2.imwrite("photos/0.png", draw(np.add(POSE, 30))[..., ::-1])
+    with monkeypatch.context() as patch:
+        if fails == "writing":
+            patch.setitem(result_formats.FORMATS, "coco", (".json", fail))
+        else:
+            patch.setattr(os, "replace", rename)
+        assert predict(*words) != 0
+    if fails == "writing":
+        np.testing.assert_allclose(*load_both(), atol=0.01)
+    assert predict(*words) == 0
+    for xy in load_both():
+        np.testing.assert_allclose(xy[0, 0], np.add(POSE, 30), atol=2)
+    assert not [*Path("out").glob("*_corrected_*"), *Path("out").glob(".*.staged")]
+
+
+@pytest.mark.parametrize(
+    "end", ["tracks.npz", "zones.tsv", "visits.tsv", "doubtful.csv", "landmarks.png"]
+)
 def test_a_file_of_the_user_beside_an_earlier_result_is_kept(predict, tmp_path, end):
     save_photos(tmp_path / "photos", 1)
     assert predict("photos/0.png", "--individuals", "1") == 0
