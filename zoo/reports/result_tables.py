@@ -297,7 +297,8 @@ def write_comparison(
         images[name] = out / f"{name.partition(' ')[0]}.png"
         write_png(images[name], plot)
     replace_outputs(out, "compare", images.values())
-    images |= {r["name"]: out / r["panel"] for r in results if r.get("panel")}
+    panels = {r["name"]: out / r["panel"] for r in results if r.get("panel")}
+    images |= {name: file for name, file in panels.items() if file.is_file()}  # users delete them
     title = f"{len(results)} runs"
     if all(result.get("timed", True) for result in results):
         title += f" of {minutes:g} minutes"

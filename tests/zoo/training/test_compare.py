@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 from pathlib import Path
 
 import numpy as np
@@ -210,6 +211,9 @@ def test_a_comparison_is_resumed_and_finished_runs_are_kept(tmp_path, monkeypatc
     page = (tmp_path / "o/compare.html").read_text()
     assert page.count('src="data:image/png;base64,') == 2
     assert not re.search(r'(src|href)="(?!data:)', page)
+    shutil.rmtree(first / "run/panels")
+    assert main(words) == 0
+    assert (tmp_path / "o/compare.html").read_text().count('src="data:image/png;base64,') == 1
 
     assert main([*words, "--minutes", "0.02"]) == 2
     assert "was trained with a different --minutes" in capsys.readouterr().err
