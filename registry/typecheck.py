@@ -138,7 +138,7 @@ def check_values(cls: Any, arguments: Mapping[str, Any], path: str, name: str = 
         low, high = LIMITS.get(key, (-MAX_NUMBER if name else 0, MAX_NUMBER))
         if not is_shipped(cls):  # its depth may be that of a ResNet-101
             high = max(high, MAX_COUNT)
-        elif name:
+        elif name and key not in getattr(cls, "schedule_arguments", ()):  # they grow with a run
             high = SHIPPED_MAXIMA.get(key, high)
         if name and low == 1 and read_signature(cls).parameters[key].default == 0:
             low = 0

@@ -1,7 +1,9 @@
-"""The note with which a run begins if its learning-rate schedule does not fit its length."""
+"""The notes with which a run begins if a schedule does not fit its length."""
 
+from collections.abc import Mapping
 from typing import Any
 
+from registry.config.schedules import find_own_schedules
 from registry.findings import Finding
 
 # A decay that ends before this share of a run was probably written for a shorter one.
@@ -29,4 +31,22 @@ def describe_early_end(points: Any, iterations: int) -> Finding | None:
         rest=iterations - end,
         iterations=iterations,
         percent=100 * factor,
+    )
+
+
+def describe_late_schedules(cfg: Mapping[str, Any], iterations: int) -> Finding | None:
+    """Return a note on the schedules that a run is too short for, as after a child's change."""
+    late = [
+        f"{key}={value}"
+        for key, _, _, value in find_own_schedules(cfg)
+        if value and max(value if isinstance(value, (list, tuple)) else [value]) > iterations
+    ]
+    if not late:
+        return None
+    message = (
+        "the run ends at iteration {iterations}, before {settings}. Schedules are scaled only if "
+        "an option sets train.iterations, so set these too."
+    )
+    return Finding(
+        "late_schedule", message, "info", iterations=iterations, settings=", ".join(late)
     )

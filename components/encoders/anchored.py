@@ -43,6 +43,7 @@ class Anchored(nn.Module):
     """
 
     anchors: Tensor
+    schedule_arguments = ("steps",)
 
     def __init__(
         self,

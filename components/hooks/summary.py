@@ -13,7 +13,7 @@ from components.diagnostics.clip_checks import check_clips
 from components.diagnostics.data_summary import describe_left_out, describe_split, list_unread_files
 from components.diagnostics.moving_camera import describe_subtraction
 from components.diagnostics.prior_checks import check_prior
-from components.diagnostics.schedule_notes import describe_early_end
+from components.diagnostics.schedule_notes import describe_early_end, describe_late_schedules
 from components.diagnostics.verdict import judge_landmarks
 from components.rendering.animation import as_renders
 from components.visualization.images import write_png
@@ -183,6 +183,8 @@ def summarize_setup(job: Any, start: int) -> Iterator[str]:
         yield describe_lr_schedule(settings)
     if early_end := describe_early_end(settings.lr_factors, settings.iterations):
         yield early_end
+    if late := describe_late_schedules(job.cfg, settings.iterations):
+        yield late
     if not _lacks_test_data(job):  # it is not too late to supply what is missing
         yield from describe_skipped_scores(job)
 

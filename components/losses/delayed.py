@@ -20,6 +20,8 @@ class Delayed(nn.Module):
     Source: bkind sec 3
     """
 
+    schedule_arguments = ("start",)
+
     def __init__(self, *, loss: Loss, start: int, weight: float = 1.0) -> None:
         super().__init__()
         self.weight = weight

@@ -41,6 +41,8 @@ class FlowAgreement(nn.Module):
         the first line, with the flow of real frames computed beforehand
     """
 
+    schedule_arguments = ("warmup",)
+
     def __init__(
         self,
         *,

@@ -46,6 +46,7 @@ class FlowPoints(nn.Module):
 
     reads: tuple[str, ...] = ("landmarks", "source_landmarks", "batch.driving", "batch.source")
     needs_motion = True
+    schedule_arguments = ("warmup",)
 
     def __init__(
         self, *, weight: float = 1.0, variance: float = 0.01, warmup: int = 0, squared: bool = True

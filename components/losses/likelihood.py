@@ -28,6 +28,7 @@ class Likelihood(StepCounter):
     """
 
     reads = ("render", "batch.target")
+    schedule_arguments = ("milestones",)
 
     def __init__(self, *, weight: float = 0.1, milestones: Sequence[int] = ()) -> None:
         super().__init__()

@@ -25,6 +25,7 @@ class PriorCentre(nn.Module):
     """
 
     reads = ("landmarks", "batch.poses")
+    schedule_arguments = ("warmup",)
 
     def __init__(self, *, weight: float = 1.0, warmup: int = 0) -> None:
         super().__init__()

@@ -45,6 +45,7 @@ class Regions(nn.Module):
     """
 
     reads = ("landmarks.cov", "source_landmarks", "batch.extra.cutouts")
+    schedule_arguments = ("layout_steps",)
 
     def __init__(
         self,

@@ -59,6 +59,7 @@ class DenseMotion(nn.Module):
     derive_arguments = staticmethod(fit_hourglass)
     fills = ("weights", "visibility", "drawn")
     moves_background = True
+    schedule_arguments = ("dropout_until",)
 
     def __init__(
         self,

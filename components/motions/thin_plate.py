@@ -58,6 +58,7 @@ class ThinPlate(nn.Module):
 
     fills = ("weights", "visibility", "visibilities", "drawn")
     moves_background = True
+    schedule_arguments = ("dropout_warmup", "dropout_until")
 
     def __init__(
         self,

@@ -58,9 +58,11 @@ def describe_changed_part(
         return []
     trained = get_node({"model": getattr(source, "model", None)}, source_key)
     own, trained = json.loads(json.dumps([get_node(cfg, key), trained]))  # tuples become lists
+    counts = (int(b) for name, b in module.named_buffers() if name.rpartition(".")[2] == "done")
+    done = min(counts, default=0)
     changes = [
         f"{path} is {value!r}, but {source.name} was trained with {other!r}"
-        for path, value, other in (_iter_differences(own, trained, key) if trained else ())
+        for path, value, other in (_iter_differences(own, trained, key, done) if trained else ())
     ]
     learned = getattr(source, "framing", None)
     if framing is not None and learned is not None and not has_same_geometry(framing, learned):
@@ -72,20 +74,27 @@ def describe_changed_part(
     return [Finding("frozen_part_changed", message, change=change) for change in changes]
 
 
-def _iter_differences(own: Any, other: Any, path: str) -> Iterator[tuple[str, Any, Any]]:
+def _iter_differences(own: Any, other: Any, path: str, done: int) -> Iterator[tuple[str, Any, Any]]:
+    """Yield the settings that differ, but no schedule that is over after ``done`` steps in both."""
     if not (isinstance(own, Mapping) and isinstance(other, Mapping)):
         if own != other and own is not None:
             yield path, own, other
     elif own.get("type") != other.get("type"):
         yield path, own.get("type"), other.get("type")
     else:
-        arguments = (is_component(own) and get_arguments(resolve(own["type"], path))) or {}
+        cls = resolve(own["type"], path) if is_component(own) else None
+        arguments = (cls and get_arguments(cls)) or {}
         defaults = {k: p.default for k, p in arguments.items() if type(p.default) in (int, float)}
         own = {**defaults, **own}
         other = {**defaults, **other}
+        ignored = [*LOADING_ARGUMENTS]
+        for name in getattr(cls, "schedule_arguments", ()):
+            steps = own.get(name), other.get(name)
+            if all(isinstance(each, int) and each <= done for each in steps):
+                ignored.append(name)
         for name in own:
-            if name in other and name not in LOADING_ARGUMENTS:
-                yield from _iter_differences(own[name], other[name], f"{path}.{name}")
+            if name in other and name not in ignored:
+                yield from _iter_differences(own[name], other[name], f"{path}.{name}", done)
 
 
 def _is_frozen(module: nn.Module) -> bool:

@@ -14,6 +14,7 @@ from registry.config.files import RESOLVED_CONFIG_MESSAGE, is_resolved, read_bas
 from registry.config.inheritance import MERGED_KEYS
 from registry.config.locations import SHIPPED_CONFIG_DIR
 from registry.config.options import select_variables
+from registry.config.schedules import follow_init_schedules, without_schedules
 from registry.config.sections import is_recipe
 from registry.config.swaps import find_swaps
 from registry.config.syntax import YAML_SUFFIXES
@@ -81,6 +82,7 @@ class InitConfigResolver:
 
                 if init_cfg := follow_swap(cfg, name, shared, resolve, swaps):
                     init_configs[name] = init_cfg
+                    follow_init_schedules(cfg, name, init_original, init_cfg)
                 continue
             try:
                 init_configs[name] = init_cfg = resolve(shared)
@@ -88,8 +90,12 @@ class InitConfigResolver:
                 others = {k: v for k, v in of_children.items() if not k.startswith("model.")}
                 init_configs[name] = init_cfg = resolve(frames | share({**others, **options}))
                 add_inferences(cfg, [inference("init_unchanged", "train.init", error=str(error))])
+            follow_init_schedules(cfg, name, init_original, init_cfg)
             if options:
-                init_from.check_consistent_options(original, cfg, name, init_original, init_cfg)
+                nodes: list[Mapping[str, Any]] = [original, cfg, init_original, init_cfg]
+                if any(key.endswith("train.iterations") for key in options):
+                    nodes = list(map(without_schedules, nodes))  # each has a length of its own
+                init_from.check_consistent_options(nodes[0], nodes[1], name, nodes[2], nodes[3])
         return init_configs
 
     def _find_changes(

@@ -47,7 +47,6 @@ from registry.config.options import (
     expand_key,
     options_between,
     order_options,
-    rescale_lr_schedule,
     select_variables,
 )
 from registry.config.prior_skeleton import take_skeleton_from_prior
@@ -57,6 +56,7 @@ from registry.config.runner_keys import (
     keep_later_settings,
     runner_settings,
 )
+from registry.config.schedules import rescale_schedules
 from registry.config.sections import check_effort, is_recipe, validate, warn_of_ignored_keys
 from registry.config.total_batch import BATCH_KEY, drop_inherited_total, get_batch_sizes
 from registry.errors import ConfigError
@@ -83,8 +83,8 @@ def load_config(
         options: dotted key -> value, as from ``--cfg-options``. An undotted key (``image_size``)
             overrides a top-level variable, and so every use of it. A dict replaces a component,
             or adds a loss or a metric under a new name; None removes a loss or a metric.
-            ``train.iterations`` alone also rescales ``train.lr_factors``, and ``train.batch_size``
-            alone drops ``train.total_batch_size``.
+            ``train.iterations`` also scales each schedule that no option sets, and
+            ``train.batch_size`` alone drops ``train.total_batch_size``.
             An argument that a dataset lacks is passed to its ``frame_dataset`` if that has it:
             ``data.train.root`` works for clips of frames as it does for frames.
         data: another config, by name or path, whose data this method should use; see
@@ -243,9 +243,8 @@ def _complete(
     cfg: dict[str, Any], files: Sequence[Path], edits: Sequence[Edit], options: Mapping[str, Any]
 ) -> None:
     """Work out the values that follow from others, in place; the last edit is the options'."""
-    overrides_schedule = any(key.startswith("train.lr_factors") for key in options)
-    if "train.iterations" in options and not overrides_schedule:
-        rescale_lr_schedule(cfg["train"], edits[-1].before.get("train"))
+    if "train.iterations" in options:
+        rescale_schedules(cfg, edits[-1])
     swaps.work_out_sizes(cfg, [*edits, *take_skeleton_from_prior(cfg, options)])
     share_size_with_prior(cfg)
     if not files:

@@ -205,13 +205,3 @@ def options_between(
             options_between(previous, value, f"{path}{key}.") if is_edit else {path + key: value}
         )
     return options
-
-
-def rescale_lr_schedule(train: dict[str, Any], original: Any) -> None:
-    """Rescale the learning-rate schedule to the new number of iterations."""
-    original_iterations = (original or {}).get("iterations")
-    if isinstance(original_iterations, int) and original_iterations and train.get("lr_factors"):
-        ratio = train["iterations"] / original_iterations
-        train["lr_factors"] = [
-            [round(step * ratio), factor] for step, factor in train["lr_factors"]
-        ]

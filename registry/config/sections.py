@@ -101,7 +101,7 @@ class Train:
         groups: overrides per parameter group: ``{"critic": {"weight_decay": 0.0}}``.
         lr_factors: ``(iteration, factor)`` points, interpolated linearly; two points at the same
             iteration make a step: ``((60, 1.0), (60, 0.1))``; empty for a constant rate. They are
-            rescaled if an option changes ``train.iterations`` alone.
+            scaled, like every schedule, if an option changes ``train.iterations``.
         ema: decay of the weights' moving average, which is then evaluated; None to disable it.
         init: part of the pipeline -> config whose trained weights it starts from
             (``{"bottleneck": "keypointgan_h36m_regressor"}``), trained first if necessary;

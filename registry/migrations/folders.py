@@ -24,11 +24,13 @@ def migrate_sweep_plan(stored: Mapping[str, Any]) -> dict[str, Any]:
 
     Before 0.9.0, ``--minutes`` decided the length of every run, so no key counts as ``given``. A
     plan without ``paces`` measured that time in another way, which None stands for. Before 0.11.0,
-    the ``iterations`` of the stages were not stored, but worked out anew from the paces.
+    the ``iterations`` of the stages were not stored, but worked out anew from the paces. Up to
+    0.11.0, only ``train.lr_factors`` was scaled with a run's length, and no other schedule.
     """
     plan = {
         "given": [],
         "paces": None,
+        "scales_schedules": False,
         **stored,
         "config": migrate_config(stored["config"], stored.get("release")),
     }

@@ -1,4 +1,8 @@
-"""Checks that a checkpoint, or a finished run, belongs to a config."""
+"""Checks that a checkpoint, or a finished run, belongs to a config.
+
+Every setting counts unless it is listed here, so that a new one cannot be overlooked. Top-level
+variables count through the settings that use them.
+"""
 
 import json
 from collections.abc import Mapping
@@ -8,32 +12,32 @@ from typing import Any
 
 import torch
 
-from registry.config.runner_keys import as_list, effective_train_section, runner_settings
-from registry.config.sections import Train, parse_section
+from registry.config import init_from
+from registry.config.runner_keys import RUNNER_KEYS, effective_train_section, runner_settings
+from registry.config.schedules import without_schedules
+from registry.config.sections import SECTION_NAMES, SECTIONS, Train, parse_section
 from registry.config.total_batch import BATCH_KEY, TOTAL_KEY, get_batch_sizes
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.migrations.training_state import migrate_optimizer
 from registry.training.optim.optimizer import build_optimizer, get_optimizer_config
 
-# Keys of the train section that must not change when a run is resumed. Of muon, only
-# whether it is on matters: its factor is a learning rate, and those may change.
-FIXED_ON_RESUME = ("batch_size", "seed", "ema", "muon")
-# Keys of the train section that are ignored when finished runs are compared.
-RUNTIME_SETTINGS = (
-    "amp",
-    "checkpointing",
-    "compile",
-    "cudnn_benchmark",
-    "fsdp",
-    "micro_batches",
-    "timeout",
-    "hooks",
-    "measure_images",
-    "log_every",
-    "panels_every",
-    "checkpoint_every",
-    "evaluate_every",
+# These only decide what a run reports, or change no more than its rounding.
+HARMLESS = (
+    *("plugins", "visualizer", "find_unused_parameters"),
+    *("data.test", "data.optional", "data.workers"),
+    *("train.checkpointing", "train.compile", "train.cudnn_benchmark", "train.fsdp"),
+    *("train.timeout", "train.measure_images"),
+    *("train.log_every", "train.panels_every", "train.checkpoint_every"),
+)
+# These are harmless too, unless a hook can act on the scores, as by stopping early.
+VALIDATION = ("evaluate", "data.fit", "data.val", "train.evaluate_every")
+# A user may change these, and the schedules of the parts, for the rest of a run.
+FREE_ON_RESUME = (
+    *("train.iterations", "train.lr", "train.lr_factors", "param_scheduler", "train.groups"),
+    *("train.betas", "train.weight_decay", "train.init", "train.hooks", "custom_hooks"),
+    *("train.clip", "train.clip_each", "train.clip_largest", "optim_wrapper.clip_grad"),
+    *("train.amp", "train.micro_batches", "train.sync_batch_norm"),
 )
 
 
@@ -44,38 +48,67 @@ def config_difference(
 
     Args:
         old, new: resolved configs.
-        whole_run: compare finished runs; otherwise only what must not change during a run.
+        whole_run: compare finished runs, with the init configs that both hold; otherwise only what
+            must not change during a run.
     """
     old_values = relevant_values(old, whole_run=whole_run)
     new_values = relevant_values(new, whole_run=whole_run)
-    key = next((key for key in old_values if old_values[key] != new_values[key]), None)
-    return TOTAL_KEY if key == BATCH_KEY and get_batch_sizes(new)[1] else key
+    for key in old_values | new_values:
+        if old_values.get(key) != new_values.get(key):
+            return TOTAL_KEY if key == BATCH_KEY and get_batch_sizes(new)[1] else key
+    theirs = get_init_configs(old) if whole_run else {}
+    for name, ours in get_init_configs(new).items():
+        if name in theirs and (inner := config_difference(theirs[name], ours, whole_run=True)):
+            return f"{init_from.OPTION_PREFIX}{name}.{inner}"
+    return None
+
+
+def get_init_configs(cfg: Mapping[str, Any]) -> dict[str, Mapping[str, Any]]:
+    """Return the init configs that a resolved config holds, by name."""
+    origins = cfg.get("origins", {})
+    return {name: origins[name] for name in init_from.init_config_names(cfg) if name in origins}
 
 
 def relevant_values(cfg: Mapping[str, Any], *, whole_run: bool) -> dict[str, Any]:
     """Return what :func:`config_difference` compares, by key, as JSON would store it."""
-    values: dict[str, Any] = {name: cfg.get(name) for name in ("model", "losses")}
-    data, settings = dict(cfg.get("data") or {}), effective_train_section(cfg)
-    wrapper = runner_settings(cfg).get("optim_wrapper", {})
-    # the optimizer's state and its groups depend on these
-    optimizer = {k: v for k, v in get_optimizer_config(cfg).items() if k != "lr"}
-    values["optim_wrapper.optimizer"] = optimizer
-    values["optim_wrapper.paramwise_cfg"] = wrapper.get("paramwise_cfg") or {}
-    if whole_run:
-        values["optim_wrapper.clip_grad"] = wrapper.get("clip_grad")
-        values["param_scheduler"] = as_list(runner_settings(cfg).get("param_scheduler"))
-    for key in ("train", "prior", "prior_size", "annotated", "transforms"):
-        values[f"data.{key}"] = data.get(key)
-    for field in fields(Train):
-        if field.name in FIXED_ON_RESUME or (whole_run and field.name not in RUNTIME_SETTINGS):
-            default = field.default if field.default_factory is MISSING else field.default_factory()
-            values[f"train.{field.name}"] = settings.get(field.name, default)
-    # Both are the batch of a run in one process, whose division into passes may change.
-    values.pop(TOTAL_KEY, None)
-    values[BATCH_KEY] = settings.get("total_batch_size") or values[BATCH_KEY]
+    values = _list_settings(cfg if whole_run else without_schedules(cfg))
+    has_hooks = values["train.hooks"] or values["custom_hooks"]
+    ignored = [*HARMLESS]
+    if not (whole_run and has_hooks and values["train.evaluate_every"]):
+        ignored += VALIDATION
     if not whole_run:
-        values["train.muon"] = bool(values["train.muon"])
-    return dict(json.loads(json.dumps(values)))
+        ignored += FREE_ON_RESUME
+        values["train.muon"] = bool(values["train.muon"])  # its factor is a learning rate
+    prefixes = tuple(f"{key}." for key in ignored)
+    kept = {key: value for key, value in values.items() if not f"{key}.".startswith(prefixes)}
+    return dict(json.loads(json.dumps(kept)))
+
+
+def _list_settings(cfg: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a config's own settings with their defaults, each under one key of its several."""
+    runner = runner_settings(cfg)
+    sections = {name: cfg.get(name) for name in SECTION_NAMES if name != "origins"}
+    sections |= {name: runner.get(name) for name in RUNNER_KEYS if name != "optim_wrapper"}
+    sections["train"] = effective_train_section(cfg)
+    values: dict[str, Any] = {}
+    for name, section in sections.items():
+        if name not in SECTIONS:
+            values[name] = section or None
+            continue
+        for field in fields(SECTIONS[name]):
+            default = field.default if field.default_factory is MISSING else field.default_factory()
+            default = None if default is MISSING else default
+            values[f"{name}.{field.name}"] = (section or {}).get(field.name, default)
+    # The section train has the wrapper's precision, its learning rate and the average's decay.
+    wrapper = {**runner.get("optim_wrapper", {})}
+    wrapper["optimizer"] = {k: v for k, v in get_optimizer_config(cfg).items() if k != "lr"}
+    for key, value in wrapper.items():
+        if value and key not in ("type", "dtype", "accumulative_counts"):
+            values[f"optim_wrapper.{key}"] = value
+    values["custom_hooks"] = [h for h in runner.get("custom_hooks", ()) if h["type"] != "EMAHook"]
+    # Both are the batch of a run in one process, whose division into passes may change.
+    values[BATCH_KEY] = values.pop(TOTAL_KEY) or values[BATCH_KEY]
+    return values
 
 
 def check_resumable(state: Mapping[str, Any], file: Path, cfg: Mapping[str, Any]) -> None:

@@ -14,8 +14,7 @@ from registry.config.sections import is_recipe
 from registry.data.loader import LazyDatasets
 from registry.io import checkpoint, provenance
 from registry.runtime.distributed import log_rank_zero
-from registry.training.engine.custom_hooks import hook_nodes
-from registry.training.resume_checks import config_difference, relevant_values
+from registry.training.resume_checks import config_difference, get_init_configs, relevant_values
 from registry.training.work_dir import find_resume_checkpoint
 
 DIGEST_LENGTH = 8  # hexadecimal digits in the name of a folder
@@ -100,7 +99,7 @@ def untrained_init_configs(
     cfg: Config, work_dir: Path, init_root: Path | None, planned: Mapping[Path, Config]
 ) -> Iterator[tuple[str, Path, dict[str, Any]]]:
     """Yield name, folder and config of each init config of a run that is not yet trained."""
-    for name, init_cfg in _get_init_configs(cfg).items():
+    for name, init_cfg in get_init_configs(cfg).items():
         folder = _find_init_dir(name, init_cfg, init_root or work_dir.parent, planned)
         last = folder / "last.pth"
         if not last.is_file() or not _is_finished(checkpoint.load(last), init_cfg):
@@ -113,21 +112,26 @@ def find_init_dirs(cfg: Config, init_root: Path) -> dict[str, Path]:
     It is ``init_root/NAME``. If that has a run with other settings, a digest of the settings is
     appended, so that each variant finds its own run again.
     """
-    init_configs = _get_init_configs(cfg).items()
+    init_configs = get_init_configs(cfg).items()
     return {name: _find_init_dir(name, each, init_root, {}) for name, each in init_configs}
 
 
 def _find_init_dir(name: str, cfg: Config, root: Path, planned: Mapping[Path, Config]) -> Path:
     plain = root / name
     own = root / f"{name}-{digest_settings(cfg)}"
+    # A folder is known by its config: a digest changes when the library gains a setting.
+    for folder in (own, *sorted(root.glob(f"{name}-{'[0-9a-f]' * DIGEST_LENGTH}"))):
+        if holds_run_of(folder, cfg):
+            return folder
     others = filter(None, (planned.get(plain), _read_config(plain)))
-    is_taken = not all(_trains_alike(other, cfg) for other in others)
-    return own if is_taken or _read_config(own) else plain
+    is_taken = any(config_difference(other, cfg, whole_run=True) for other in others)
+    return own if is_taken else plain
 
 
-def _get_init_configs(cfg: Config) -> dict[str, Config]:
-    origins = cfg.get("origins", {})
-    return {name: origins[name] for name in init_from.init_config_names(cfg) if name in origins}
+def holds_run_of(folder: Path, cfg: Config) -> bool:
+    """Return whether a folder has a run, finished or not, whose config gives the same weights."""
+    stored = _read_config(folder)
+    return stored is not None and config_difference(stored, cfg, whole_run=True) is None
 
 
 def _read_config(folder: Path) -> Config | None:
@@ -135,24 +139,12 @@ def _read_config(folder: Path) -> Config | None:
     return read_config(file, {}) if file.is_file() else None
 
 
-def _trains_alike(stored: Config, cfg: Config) -> bool:
-    """Return whether two configs give the same weights, as far as their init configs are known."""
-    if config_difference(stored, cfg, whole_run=True):
-        return False
-    theirs, ours = _get_init_configs(stored), _get_init_configs(cfg)
-    names = theirs.keys() & ours.keys()
-    return all(_trains_alike(theirs[name], ours[name]) for name in names)
-
-
 def digest_settings(cfg: Config) -> str:
     """Return a short text that two configs share if they give the same weights."""
-    earlier = [digest_settings(init_cfg) for init_cfg in _get_init_configs(cfg).values()]
+    earlier = [digest_settings(init_cfg) for init_cfg in get_init_configs(cfg).values()]
     text = json.dumps([relevant_values(cfg, whole_run=True), earlier], sort_keys=True)
     return hashlib.sha256(text.encode()).hexdigest()[:DIGEST_LENGTH]
 
 
 def _is_finished(state: Mapping[str, Any], cfg: Config) -> bool:
-    if state.get("stopped_early"):  # with other hooks, it may go on
-        old, new = (hook_nodes(each) for each in (json.loads(state["config"]), cfg))
-        return json.dumps(old) == json.dumps(new)
-    return bool(state.get("iteration") == cfg["train"]["iterations"])
+    return bool(state.get("stopped_early") or state.get("iteration") == cfg["train"]["iterations"])

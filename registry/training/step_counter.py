@@ -13,7 +13,8 @@ class StepCounter(nn.Module):
 
     It counts after ``forward``, which thus sees 0 in the first call. If ``forward`` itself changes
     ``done``, that value holds. The runner sets the count back between the micro-batches of one
-    step, so a schedule does not depend on ``train.micro_batches``.
+    step, so a schedule does not depend on ``train.micro_batches``. A component names its arguments
+    that count steps in ``schedule_arguments``, so that they scale with ``train.iterations``.
 
     Attributes:
         done: the count, a scalar. It is saved, so that a run resumes exactly.

@@ -17,7 +17,9 @@ import zoo
 import zoo.cli
 from components.data.formats.regions import read_regions
 from components.data.store.reader import FrameStore
+from registry import load_config
 from registry.build import resolve
+from registry.config.schedules import find_schedules
 from registry.migrations.configs import migrate_config
 from registry.typecheck import check_arguments
 from tests.migrations.freeze_release import (
@@ -74,6 +76,9 @@ def test_a_run_opens_and_resumes(version, run, tmp_path, monkeypatch):
     for ref in (run, f"{run}/last.pth"):
         np.testing.assert_allclose(landmarks(zoo.load(ref)), expected["stored"], atol=1e-4)
     words = ["--work-dir", run, "--resume", "--cfg-options", "train.iterations=4"]
+    # the release has resumed with the schedules of the two steps
+    schedules = find_schedules(load_config(f"{run}/config.json")).items()
+    words += [f"{key}={each.value}" for key, each in schedules if each.value]
     assert command("train", f"{run}/config.json", *words) == 0
     resumed = np.array(landmarks(zoo.load(run)))
     atol = 2e-3

@@ -147,7 +147,7 @@ def origin_file(root: Path, digest: str) -> Path:
 def check_package(package: Package, entry: Entry, origin: str, advice: str) -> None:
     """Check that a package has the architecture and the image size of an entry's config.
 
-    Every argument of the model counts, also those that leave the shapes of tensors unchanged. Of
+    Every argument of the model but a schedule counts, even if no tensor's shape depends on it. Of
     an entry without a config, only the pipeline and the task are known and compared. A converted
     checkpoint may differ in its `OFFICIAL_SETTINGS`.
 
@@ -227,12 +227,14 @@ def _model_signature(
     model: Mapping[str, Any], image_size: int | Sequence[int] | None
 ) -> dict[str, Any]:
     """Return the model config and image size to compare: all defaults, no training-only parts."""
+    from registry.config.schedules import without_schedules
     from registry.errors import ConfigError
     from zoo.models.metadata import inference_config
 
     with suppress(ConfigError):  # a component that is not installed shows up as a difference
         model = inference_config(model)
-    return dict(json.loads(json.dumps({"model": model, "image_size": image_size})))
+    signature = json.loads(json.dumps({"model": model, "image_size": image_size}))
+    return without_schedules(signature)  # they follow the length of the run
 
 
 def _find_differences(

@@ -107,6 +107,7 @@ def test_it_tells_two_equal_hands_apart_and_opens_without_its_poses(options, tmp
 def test_it_resumes_exactly(options, tmp_path):
     def run(steps, name):
         more = {"train.iterations": steps, "train.lr_factors": [], "train.panels_every": 0}
+        more |= {"losses.centre.warmup": 3, "losses.flow.warmup": 3}  # the same for each length
         cfg = load_config("keypointgan_frames", options | more)
         return train(cfg, tmp_path / name, resume="auto").module.state_dict()
 

@@ -190,7 +190,7 @@ def test_the_history_of_the_run(package):
     assert training["overrides"]["train.seed"] == 7
     # those that follow from the number are not repeated
     assert not [key for key in training["overrides"] if key.startswith("model.")]
-    again = load_config(CONFIG, {k: v for k, v in training["overrides"].items() if "." not in k})
+    again = load_config(CONFIG, training["overrides"])
     assert again["model"] == load_config(CONFIG, OPTIONS)["model"]
     git = subprocess.run(
         ["git", "-C", ROOT, "rev-parse", "HEAD"], capture_output=True, text=True

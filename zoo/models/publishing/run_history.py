@@ -22,6 +22,7 @@ from registry.build import resolve
 from registry.composition.inferences import INFERRED_KEY, NOTES_KEY
 from registry.config.init_from import flatten, init_sources
 from registry.config.loader import load_config
+from registry.config.schedules import find_schedules
 from registry.docstrings import get_docstring
 from registry.errors import ConfigError, prefix_errors
 from registry.io import checkpoint, provenance
@@ -262,6 +263,9 @@ def _find_overrides(cfg: Mapping[str, Any], config: Path, words: Collection[str]
     adapted = load_config(config, variables)
     cfg = redact(cfg, {*words, *find_public_words(None, adapted)})
     expected, actual = dict(flatten(adapted)), dict(flatten(cfg))
+    if "train.iterations" in expected.keys() & actual.keys():  # that option scales the schedules
+        scaled = load_config(config, {**variables, "train.iterations": actual["train.iterations"]})
+        expected |= {k: each.value for k, each in find_schedules(scaled).items() if k in actual}
     keys = [
         key
         for key in {**expected, **actual}

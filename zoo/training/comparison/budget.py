@@ -7,24 +7,29 @@ import contextlib
 import io
 import json
 import shutil
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from copy import deepcopy
 from pathlib import Path
 from typing import Any
 
 from components.hooks.stopwatch import TimingFinished
 from registry.composition.misfit import get_node
+from registry.config.files import read_config
 from registry.config.loader import load_config
+from registry.config.schedules import find_schedules, follow_init_schedules
 from registry.data.digests import check_finished_run
 from registry.errors import ConfigError, RunError
+from registry.findings import Finding
 from registry.io import provenance
 from registry.io.atomic import write_json
 from registry.io.folders import lock_file_of
 from registry.io.locks import exclusive_lock
 from registry.limits import MAX_ITERATIONS
 from registry.migrations.folders import migrate_sweep_plan
-from registry.runtime.progress import write_status
+from registry.runtime.progress import write_line, write_status
 from registry.training.resume_checks import config_difference
 from registry.training.runner import train
+from zoo.training.comparison.first_stages import locate_first_stages
 from zoo.training.comparison.runs import STEPS_KEY, SweepRun
 
 # Before a run, its speed is measured for this fraction of its time budget, up to a limit.
@@ -50,12 +55,15 @@ def check_resumable(run: SweepRun) -> None:
         return
     previous = read_plan(plan_file)
     cfg = run.load_config()
-    changed = config_difference(previous["config"], cfg, whole_run=True)
-    was_timed = STEPS_KEY not in previous["given"]
-    if was_timed and previous["seconds"] != run.seconds:
+    stored = previous["config"]
+    if not previous["scales_schedules"]:
+        stored = _with_schedules_of(stored, cfg, {**run.options, **run.switch})
+    changed = config_difference(stored, cfg, whole_run=True)
+    if STEPS_KEY not in previous["given"] and previous["seconds"] != run.seconds:
         changed = "--minutes"
-    if was_timed == (STEPS_KEY in run.given):
-        changed = STEPS_KEY
+    # The same number means another length if it was only a proportion before, or is one now.
+    newly_given = sorted({*previous["given"]} ^ {*run.given}, key=len)
+    changed = next((key for key in newly_given if key.endswith(STEPS_KEY)), changed)
     if previous["paces"] is None:
         changed = "version of keypoint-zoo"
     if changed:
@@ -63,7 +71,42 @@ def check_resumable(run: SweepRun) -> None:
             f"{run.folder} was trained with a different {changed}. Move that folder away, or give "
             "another --out."
         )
-    check_finished_run(cfg, run.folder / MAIN_STAGE, "Move it away, or give another --out.")
+    planned = apply_plan(cfg, previous)
+    advice = "Move it away, or give another --out."
+    check_finished_run(cfg, run.folder / MAIN_STAGE, advice)
+    root = locate_first_stages(planned, run.folder.parent)
+    for name, stage in collect_stages(planned).items():
+        if name != MAIN_STAGE:
+            check_finished_run(stage, root / name, "Give another --out.")
+    if not previous["scales_schedules"]:
+        _warn_of_unscaled_schedules(run.folder, planned)
+
+
+def _with_schedules_of(stored: Config, cfg: Config, options: Collection[str]) -> Config:
+    """Return a stored config with the schedules of another, except those that an option sets."""
+    copy = deepcopy(dict(stored))
+    stages = collect_stages(cfg)
+    for name, stage in collect_stages(copy).items():
+        old = find_schedules(stage)
+        for key, new in find_schedules(stages.get(name, {})).items():
+            if key in old and new.name in new.node and not _is_given(options, name, key):
+                old[key].node[new.name] = new.value
+    return copy
+
+
+def _warn_of_unscaled_schedules(folder: Path, planned: Config) -> None:
+    """Name the schedules that a run was trained with, if a new one would get others."""
+    if not (file := folder / MAIN_STAGE / "config.json").is_file():
+        return
+    old, new = find_schedules(read_config(file, {})), find_schedules(planned)
+    if keys := [
+        k for k in new if k in old and json.dumps(old[k].value) != json.dumps(new[k].value)
+    ]:
+        message = (
+            "{folder} was trained with {keys} as in the full run, and not in proportion to its "
+            "length. To train it as a new run would be, move that folder away."
+        )
+        write_line(Finding("unscaled_schedules", message, folder=folder, keys=", ".join(keys)))
 
 
 def discard_outdated_scores(run: SweepRun) -> None:
@@ -112,7 +155,7 @@ def get_plan(run: SweepRun) -> dict[str, Any]:
     # Several processes may have measured at once; the first to get here decides.
     with exclusive_lock(lock_file_of(run.folder.parent / "plans")):
         plan = next(_read_plans(run.family), None) or draft_plan(run, paces)
-        plan |= _describe_config(run.load_config())
+        plan |= {**_describe_config(run.load_config()), "scales_schedules": True}
         write_json(run.folder / "plan.json", plan)
     return plan
 
@@ -182,6 +225,7 @@ def apply_plan(cfg: Config, plan: Plan, name: str = MAIN_STAGE) -> dict[str, Any
     scaled = load_config(cfg, options)
     for init_name, init_cfg in cfg.get("origins", {}).items():
         scaled["origins"][init_name] = apply_plan(init_cfg, plan, init_name)
+        follow_init_schedules(scaled, init_name, init_cfg, scaled["origins"][init_name])
     return scaled
 
 

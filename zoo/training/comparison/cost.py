@@ -30,7 +30,7 @@ from zoo.training.comparison.budget import (
     draft_plan,
     time_steps,
 )
-from zoo.training.comparison.execution import locate_first_stages
+from zoo.training.comparison.first_stages import locate_first_stages
 from zoo.training.comparison.runs import SweepRun
 from zoo.training.comparison.table_runs import TablePlan
 

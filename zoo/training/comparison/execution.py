@@ -1,6 +1,5 @@
 """Train and score the runs of a comparison."""
 
-import hashlib
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -12,15 +11,15 @@ from registry.io.folders import lock_file_of
 from registry.io.locks import exclusive_lock
 from registry.runtime.progress import write_line
 from registry.training.runner import train, train_and_evaluate
-from registry.training.stages import DIGEST_LENGTH, digest_settings, untrained_init_configs
+from registry.training.stages import untrained_init_configs
 from zoo.evaluation.label_free_scores import score_without_labels
 from zoo.models.runs import training_seconds
 from zoo.reports.paired_differences import FRAME_SCORES_FILE, collect_frame_scores
 from zoo.training.comparison.budget import MAIN_STAGE, apply_plan, collect_stages, get_plan
+from zoo.training.comparison.first_stages import locate_first_stages
 from zoo.training.comparison.runs import STEPS_KEY, SweepRun
 from zoo.training.initial_weights import initial_weights
 
-FIRST_STAGES_DIR = "first_stages"
 NO_LABELS = "no scores against labels, since {reason}. To get them, give --data and --labels."
 
 
@@ -75,12 +74,6 @@ def _explain(note: str) -> str:
     if isinstance(note, Finding) and note.code == "no_scores":
         return NO_LABELS.format(**note.values)
     return note
-
-
-def locate_first_stages(cfg: Mapping[str, Any], out: Path) -> Path:
-    """Return the folder for the configs that a run starts from; runs with equal ones share it."""
-    digests = "".join(map(digest_settings, cfg.get("origins", {}).values()))
-    return out / FIRST_STAGES_DIR / hashlib.sha256(digests.encode()).hexdigest()[:DIGEST_LENGTH]
 
 
 def _train_first_stages(cfg: Mapping[str, Any], work_dir: Path, out: Path) -> Path:
