@@ -12,6 +12,8 @@ from dataclasses import replace
 from functools import partial
 from itertools import count
 
+import numpy as np
+
 from components.data.formats.csv_tables import parse_table
 from components.data.formats.labels import Labels
 from components.data.formats.mediapipe import ZERO_SCORE, name_format, without_unset_scores
@@ -38,6 +40,10 @@ _KEYPOINT_TITLES = (
     *("point", "name", "id", "index"),
 )
 _PART_TITLES = ("type", "landmarktype")  # of Holistic, which numbers body, face and hands apart
+_FILE_ROLES = ("file", "other_file", "video")
+_FRAME_ROLES = ("frame", "other_frame")
+_NAME_ROLES = (*_FILE_ROLES, *_FRAME_ROLES, "id")
+_DIGIT = re.compile(r"\d")
 _POSE_TITLE = re.compile(r"file|image|path|video|frame|time|individual|track|person|pose|hand|id$")
 _AXIS_FIRST = re.compile(r"(?P<axis>[xy])[\s_.](?P<name>.+)", re.I)
 _AXIS_INSIDE = re.compile(r"^(\D+)_([xyzv]|vis|visibility)_?(\d+)$", re.I)  # as in pose_x0
@@ -48,10 +54,11 @@ def read_pose_table(path: PathLike) -> Labels:
     """Read a wide, long or DeepLabCut table whose images do not matter, in its own units.
 
     A point's score is the lower of its visibility and its presence. Depth is ignored. In a long
-    table, a new pose begins wherever a keypoint recurs in a frame.
+    table, a new pose begins wherever a keypoint recurs in a frame. The poses keep the names of
+    their images or videos, by which test frames are left out. Without any, they are numbered.
 
     Raises:
-        FileNotFoundError, ValueError: as `read_table`.
+        FileNotFoundError, ValueError: as `read_table`; also if only some poses have such a name.
     """
     table = open_table(path)
     titles = table.header[0][1]
@@ -60,22 +67,66 @@ def read_pose_table(path: PathLike) -> Labels:
     roles = column_roles(titles)
     keypoint = next((roles[key] for key in _KEYPOINT_TITLES if key in roles), None)
     is_long = {"x", "y"} <= roles.keys() and ("keypoint" in roles or not point_columns(titles))
-    if is_long and keypoint is not None:
-        new_titles, columns = _plan_long(titles, keypoint)
-    else:
-        new_titles, columns = _plan_wide(titles)
-    scores = {title: column for title, column in columns.items() if title.endswith("score")}
+
+    def plan() -> tuple[list[str], NewColumns]:  # its columns count the rows that they have seen
+        if is_long and keypoint is not None:
+            return _plan_long(titles, keypoint)
+        return _plan_wide(titles)
+
+    scores = {title: column for title, column in plan()[1].items() if title.endswith("score")}
     has_depth = any(re.fullmatch(r"z\d*|.*\d\W?z", key) for key in roles)
 
     labels = None
     # An ordinary label file keeps its names and instances, whatever further columns it has.
-    with suppress(ValueError):  # a fault other than in the names of images recurs below
-        plain = open_table(path)
+    with suppress(ValueError):  # a fault other than in the layout recurs below
+        plain = _open_poses(path)
         labels = parse_table(_extend(plain, titles, scores) if scores else plain)
     if labels is None:
-        labels = parse_table(_extend(table, new_titles, columns))
+        labels = _read_named(path, *plan())
+    if labels is None:
+        labels = parse_table(_extend(_open_poses(path), *plan()))
     labels = without_unset_scores(labels)
     return replace(labels, format=name_format(bool(scores) + has_depth) or labels.format)
+
+
+def _open_poses(path: PathLike) -> Table:
+    """Open a table without the rows that have neither a name nor a number, such as its units."""
+    table = open_table(path)
+    roles = column_roles(table.header[0][1])
+    columns = [roles[role] for role in _NAME_ROLES if role in roles]
+
+    def is_pose(row: Row) -> bool:
+        cells = row[1]
+        has_name = any(re.search(r"\w", cells[j]) for j in columns if j < len(cells))
+        return has_name or any(map(_DIGIT.search, cells))
+
+    return replace(table, body=filter(is_pose, table.body)) if columns else table
+
+
+def _read_named(path: PathLike, new_titles: list[str], columns: NewColumns) -> Labels | None:
+    """Read a table by a plan, with the names of its frames; None if it has none."""
+    table = _open_poses(path)
+    roles = column_roles(table.header[0][1])
+    named = {roles[role] for role in _FILE_ROLES if role in roles}
+    named = {j for j in named if any(any(cells[j : j + 1]) for _, cells in _open_poses(path).body)}
+    frames = {roles[role] for role in _FRAME_ROLES if role in roles}
+    if not ((named or frames) and columns):
+        return None
+    titles = [
+        old if j in named | frames else new
+        for j, (old, new) in enumerate(zip(table.header[0][1], new_titles))
+    ]
+    if named and column_roles(titles).keys().isdisjoint(("file", "frame")):
+        titles[min(named)] = "file"  # all poses of a video then have its name
+    # Several poses may share a frame, and nothing tells who they are.
+    columns = {"individual" if title == "id" else title: each for title, each in columns.items()}
+    try:
+        labels = parse_table(_extend(table, titles, columns))
+    except ValueError:
+        if named:
+            raise
+        return None  # a column "frame" may hold anything, such as the time of day
+    return replace(labels, individuals=("",), individual_ids=np.zeros_like(labels.individual_ids))
 
 
 def _plan_wide(titles: Sequence[str]) -> tuple[list[str], NewColumns]:

@@ -5,20 +5,14 @@ import os
 import re
 import warnings
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 
-from components.data.formats.detect_format import read_poses
-from components.data.poses.sources import find_pose_files
-from components.data.sources.label_matching import RecordingFrames, match_frames
-from components.data.store.reader import is_prepared, read_prepared
 from components.datasets.frames import Frames
 from components.datasets.poses import Poses
-from components.ops.stats.aggregate import clip_name
 from registry.build import build
 from registry.composition.misfit import get_node
 from registry.config.data_override import locate_data
@@ -31,6 +25,7 @@ from registry.findings import Finding
 from registry.framing import unwrap_node
 from registry.type_aliases import Array, PathLike
 from registry.wording import format_count, list_some
+from zoo.training.comparison.held_out_poses import find_held_out_poses
 
 TEST_SHARE = 0.3  # of the labelled clips
 # Clips whose names differ only in this show one individual: ann/walk, ann/run; or ann_1, ann_2.
@@ -155,9 +150,10 @@ def share_data(
         prior = {"source": os.path.expanduser(poses or str(labels))}
         if labels is not None:
             root = Path(data).expanduser()
-            prior["exclude"] = _find_held_out_poses(
+            prior["exclude"], remarks = find_held_out_poses(
                 prior["source"], frames, root, first_held_out, are_labels=poses is None
             )
+            notes += remarks
         placement, remarks = _place_poses(prior, frames)
         prior |= placement
         notes += remarks
@@ -206,37 +202,6 @@ def _hold_out(frames: Frames) -> tuple[dict[str, Any], dict[str, Any], Array, Fi
     message = "scored on the second half of {clip}; the runs learn from the first half of each clip"
     note = Finding("held_out_half", message, "note", clip=name)
     return {"half": "first"}, {"half": "second"}, middles, note
-
-
-def _find_held_out_poses(
-    poses: str, frames: Frames, root: Path, first_held_out: Array, are_labels: bool
-) -> list[str]:
-    """Return the names that files of poses have for held-out frames, or for their whole clips.
-
-    If they ``are_labels``, so are the names of unknown clips, which may show a scored person.
-    """
-    source = frames.frame_source()
-    recordings = [
-        RecordingFrames(root / name, name, [source.frame_name(clip, t) for t in range(length)])
-        for clip, (name, length) in enumerate(zip(source.names(), source.lengths))
-    ]
-    held_out, others = set[str](), set[str]()
-    for file in find_pose_files([poses], []):
-        # Poses of other recordings match nothing, and building them reports a damaged file.
-        with suppress(ValueError, OSError):
-            labels = read_prepared(str(file), None) if is_prepared(file) else read_poses(str(file))
-            matched = match_frames(
-                labels, file, recordings, "--poses", say=_ignore, is_partial=True
-            )
-            for name, (clip, t) in zip(labels.frames, np.asarray(matched.places).tolist()):
-                is_held_out = are_labels if clip < 0 else t >= first_held_out[clip]
-                (held_out if is_held_out else others).add(name)
-    mixed = {"", *map(clip_name, others)}
-    return sorted({name if clip_name(name) in mixed else clip_name(name) for name in held_out})
-
-
-def _ignore(line: str) -> None:
-    """Drop a remark on matching names, which only matters for labels."""
 
 
 def _place_poses(prior: Mapping[str, Any], frames: Frames) -> tuple[dict[str, Any], list[Finding]]:
