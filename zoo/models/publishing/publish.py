@@ -57,7 +57,7 @@ def push(
             further lines if the Hub cannot be reached, or if its card was edited.
         **save_options: for a model or a run, ``license``, ``notes``, ``dtype`` and the other
             arguments of :func:`zoo.save`. Without a ``license``, a model keeps that of its package;
-            otherwise the card calls it ``unknown``.
+            otherwise it has the share-alike or non-commercial one that it inherits, or ``unknown``.
 
     Raises:
         PublishRefusedError: the package cannot be published, the repository has the other
@@ -122,7 +122,7 @@ def _find_license(model: Any, text: str | None) -> dict[str, str | None]:
             text = (model.package.root / "LICENSE").read_text("utf-8")
         return {"license": model.entry.license, "license_text": text}
     write_line(
-        "The card calls the licence of these weights unknown. To let others use them, name one, "
-        "such as license='apache-2.0'."
+        "The card calls the licence of these weights unknown, unless they inherit one. To let "
+        "others use them, name one, such as license='apache-2.0'."
     )
     return {"license": UNKNOWN_LICENSE}

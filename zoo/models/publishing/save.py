@@ -31,7 +31,9 @@ from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
 from zoo.models.privacy import find_local_path, redact_backbone, without_local_finder
 from zoo.models.publishing.backbones import find_references
+from zoo.models.publishing.licences import choose_license
 from zoo.models.publishing.model_card.card import render_card
+from zoo.models.publishing.model_card.description import get_backbones
 from zoo.models.publishing.run_history import inherit_history
 from zoo.package import reader as package_reader
 from zoo.package import schema, strict_json
@@ -70,7 +72,8 @@ def save(
         dest: the folder.
         name: the name of the entry.
         license: the Hub's name of the weights' licence: ``apache-2.0``, ``cc-by-nc-4.0``,
-            ``other``.
+            ``other``. It must keep any share-alike or non-commercial terms of the weights that the
+            model began from.
         license_text: its text; required for ``other``.
         cfg: the resolved training config that the model was built from; a loaded one knows it.
         evaluation: results, rows of evaluation.json; ``[]`` leaves out a loaded model's.
@@ -93,8 +96,8 @@ def save(
             model that keeps its config keeps its record; otherwise ``cfg`` decides.
 
     Raises:
-        PublishRefusedError: there is no licence, the weights are not finite, or ``repo_id`` is
-            given and building the model needs a local file.
+        PublishRefusedError: there is no licence or it drops such terms, the weights are not
+            finite, or ``repo_id`` is given and building the model needs a local file.
         IntegrityError: the saved package computes different outputs; nothing was written.
         FileExistsError: ``dest`` exists.
     """
@@ -115,6 +118,8 @@ def save(
             f"'{name}' is built from '{path}', a path that its package would publish and that "
             "others lack. Give that part a model of the Hub, or its values, instead of the path."
         )
+    backbones = _describe_backbones(model, cfg)
+    license = choose_license(license, _list_sources(model, backbones), name)
     with torch.random.fork_rng(devices=[]):
         rebuilt = build_architecture(architecture, name)
     expected = rebuilt.state_dict()
@@ -147,7 +152,7 @@ def save(
         "weights": {"model.safetensors": _describe_weights(rebuilt, stored, referenced, flops)},
         **({"backbones": [asdict(reference) for reference in references]} if references else {}),
         "training": {
-            **_describe_backbones(model, cfg),
+            **backbones,
             **history.training,
             **to_plain(training or {}),
             "library": schema.LIBRARY_VERSION,
@@ -280,6 +285,15 @@ def _describe_backbones(model: nn.Module, cfg: Mapping[str, Any] | None) -> dict
     if not backbones and (package := getattr(model, "package", None)) is not None:
         backbones = package.config["training"].get("pretrained")
     return {"pretrained": backbones} if backbones else {}
+
+
+def _list_sources(model: nn.Module, backbones: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    """Return name and licence of all weights that a model began from, its own package's too."""
+    rows = get_backbones({"training": backbones})
+    if isinstance(model, Model) and model.package is not None:
+        rows += get_backbones(model.package.config)
+        rows.append({"name": model.entry.name, "license": model.entry.license})
+    return rows
 
 
 def _export_state_dict(
