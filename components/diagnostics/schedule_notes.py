@@ -35,10 +35,11 @@ def describe_early_end(points: Any, iterations: int) -> Finding | None:
 
 
 def describe_late_schedules(cfg: Mapping[str, Any], iterations: int) -> Finding | None:
-    """Return a note on the schedules that a run is too short for, as after a child's change."""
+    """Return a note on the losses whose schedules a run is too short for, as a child's may be."""
     late = [
         f"{key}={value}"
         for key, _, _, value in find_own_schedules(cfg)
+        if key.startswith("losses.")
         if value and max(value if isinstance(value, (list, tuple)) else [value]) > iterations
     ]
     if not late:
