@@ -16,7 +16,7 @@ from statistics import fmean
 import davis
 import numpy as np
 from feature_clusters import find_cluster_landmarks
-from score_records import NO_TRAINING, choose_work_folder, report, summarize
+from score_records import choose_work_folder, report, summarize, without_training
 
 import zoo
 from components.data.formats.detect_format import read_labels
@@ -77,7 +77,9 @@ def measure_landmarks(clip: Clip, config: str = "discovery_pose") -> ClipScores:
     """Score a config with each seed, before training, and beside clusters of features."""
     data = clip.prepare()
     found = {}
-    variants = {f"seed{seed}": {"train.seed": seed} for seed in SEEDS} | {START: NO_TRAINING}
+    variants = {f"seed{seed}": {"train.seed": seed} for seed in SEEDS} | {
+        START: without_training(config)
+    }
     for name, options in variants.items():
         folder = clip.folder / config / name
         run = zoo.train(config, data, work_dir=folder, options=options, resume=True)

@@ -16,7 +16,7 @@ from typing import Any
 import numpy as np
 import torch
 from face_errors import HOG_BASELINE, face_errors, read_faces, score_hog
-from score_records import NO_TRAINING, choose_work_folder, report, summarize
+from score_records import choose_work_folder, report, summarize, without_training
 
 import registry
 import zoo
@@ -103,7 +103,7 @@ def main() -> None:
             for seed in range(args.seeds)
         ]
         errors[name] = np.stack(by_seed)
-        start = train_and_score(options | NO_TRAINING, args.work / f"{name}_start")
+        start = train_and_score(options | without_training(CONFIG), args.work / f"{name}_start")
         crop = "the paper's crop" if setting else "our closer crop"
         baselines = {f"{HOG_BASELINE} of {crop}": score_hog(*build_faces(options))}
         runs = errors[name].mean(axis=1)

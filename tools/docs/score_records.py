@@ -8,6 +8,8 @@ from pathlib import Path
 from statistics import fmean
 from typing import Any
 
+from registry.config.loader import load_config
+from registry.config.schedules import find_own_schedules
 from zoo.catalog.index_file import Score
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -17,9 +19,17 @@ CODE = (  # all that can change a score
     *("components/**/*.yaml", "zoo/bundled/*/manifest.json"),
 )
 DIGEST_LENGTH = 12
-NO_TRAINING = {"train.iterations": 1, "train.lr": 1e-12}  # the options that give a model's start
 MEASURED_KEYS = ("value", "runs", "range", "interval", "start", "baselines")
 SCORES = re.compile(r',\n {6}"scores": \[\n.*?\n {6}\]', re.DOTALL)
+
+
+def without_training(config: str) -> dict[str, Any]:
+    """Return the options that give a config's start.
+
+    They keep its schedules, since a run of one step would otherwise be at their end.
+    """
+    schedules = {each.key: each.value for each in find_own_schedules(load_config(config))}
+    return {**schedules, "train.iterations": 1, "train.lr": 1e-12}
 
 
 def summarize(
