@@ -124,8 +124,10 @@ class TrainModule(BaseModel):  # type: ignore[misc]
             options: further arguments of ``torch.compile``.
         """
         self.uses_cuda_graphs = cuda_graphs
-        mode = "reduce-overhead" if cuda_graphs else None
-        self._compiled_losses = torch.compile(self.compute_losses, mode=mode, **options)
+        # Inductor's vectorized CPU kernels are off. In torch 2.16, a reduction that is tiled in two
+        # dimensions stores whole vectors, and so writes beyond an output that is shorter than one.
+        inductor = {"triton.cudagraphs": cuda_graphs, "cpp.simdlen": 1}
+        self._compiled_losses = torch.compile(self.compute_losses, options=inductor, **options)
 
     def train_step(self, data: Any, optim_wrapper: OptimWrapper) -> dict[str, Tensor]:
         """Forward, sum, backward, step, as in mmengine's distributed wrapper."""

@@ -4,6 +4,7 @@ import copy
 
 import pytest
 import torch
+import torch._inductor.config
 
 from registry import load_config
 from registry.build import build, build_model
@@ -13,6 +14,7 @@ from registry.training.step import TrainModule
 from tests.support.cases import sweep
 
 PAPERS = ["keypointgan_h36m", "factorized_bbc", "fomm_vox"]
+EXHAUSTIVE = [pytest.mark.slow, pytest.mark.exhaustive]
 BATCH_SIZE = 2
 NARROW = {"width": 4, "losses.perceptual.weights": "random", "losses.perceptual.width": 4}
 # the least that the critic's scales and the hourglasses take; the pool is full in the second step
@@ -64,12 +66,14 @@ class ToFloat64:
 
 
 @pytest.mark.parametrize("name", sweep(PAPERS, slow=["keypointgan_h36m"]))
-def test_a_step_is_one_graph_with_the_eager_gradients(name):
+@pytest.mark.parametrize("backend", ["aot_eager", pytest.param("inductor", marks=EXHAUSTIVE)])
+@torch._inductor.config.patch(fallback_random=True)  # the pool then draws as it does eagerly
+def test_a_step_is_one_graph_with_the_eager_gradients(name, backend):
     """``aot_eager`` traces both passes as Inductor does, but spares minutes of compiling C++."""
     eager, arrays = build_step(name)
     eager.double().transforms.append(ToFloat64())
     compiled = copy.deepcopy(eager)
-    compiled.compile_losses(cuda_graphs=False, fullgraph=True, backend="aot_eager")
+    compiled.compile_losses(cuda_graphs=False, fullgraph=True, backend=backend)
     expected = take_steps(eager, arrays, 3)
     with torch._dynamo.config.patch(error_on_recompile=True):
         found = take_steps(compiled, arrays, 3)
