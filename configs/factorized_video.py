@@ -3,9 +3,8 @@
 Paper: Dundar, Shih et al., Unsupervised Disentanglement of Pose, Appearance and Background from
 Images and Videos, ECCV 2020. The model is that of factorized_puppets.py, which says how it differs;
 here landmarks also have to follow when the image is rotated.
-Expects data/video: keypoint-zoo prepare video my.mp4 makes it, cropped to the subject. If the
-camera looks from above, so that the animal may point anywhere, add
---cfg-options rotation=180
+Expects data/video: keypoint-zoo prepare video my.mp4 makes it, cropped to the subject. If its
+masks show a view from above, in which the animal may point anywhere, rotation becomes 180.
 For a score, hand-labelled frames: keypoint-zoo prepare video FRAMES --set
 annotations=points.csv --out data/labelled. A regressor from landmarks to your points is fitted on
 the first half of each clip and scored on the second; without them, nothing is scored.

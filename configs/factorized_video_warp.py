@@ -4,9 +4,8 @@ Paper: Dundar, Shih et al., Unsupervised Disentanglement of Pose, Appearance and
 Images and Videos, ECCV 2020. It has no results on such videos. The layers and their losses are
 those of factorized_video.py, but the foreground is not decoded from appearance vectors: it is the
 source's own pixels, moved as in fomm_mgif_warp.py.
-Expects data/video: keypoint-zoo prepare video my.mp4 makes it, cropped to the subject. If the
-camera looks from above, so that the animal may point anywhere, add
---cfg-options rotation=180
+Expects data/video: keypoint-zoo prepare video my.mp4 makes it, cropped to the subject. If its
+masks show a view from above, in which the animal may point anywhere, rotation becomes 180.
 The pixel error that training prints then stays high, since source and target are turned apart.
 Other videos in data/other_video are reconstructed from their first frames and scored by L1; without
 them, nothing is scored. To animate whole frames: keypoint-zoo animate --crop.

@@ -11,6 +11,7 @@ from components.data.media.resize import Crop
 from components.data.sources.file_frames import FileFrames
 from components.data.store.reader import STORE_FILE, FrameStore, is_prepared, prepare_hint
 from components.data.store.training_masks import TrainingMasks
+from components.data.store.view_direction import is_seen_from_above
 from components.data.synthetic.arguments import check_choices
 from components.data.tracking.motion.background import Background, estimate_clip_background, lru_get
 from registry.conditions import only_with
@@ -218,6 +219,14 @@ class Frames(MapStyleDataset):
             identity_ids = np.unique(identities, return_inverse=True)[1]
             order = np.argsort(identity_ids, kind="stable")
             self._identity_groups = np.split(order, np.cumsum(np.bincount(identity_ids))[:-1])
+
+    @staticmethod
+    def is_seen_from_above(root: str) -> bool:
+        """Return whether ``root`` is a prepared set whose masks point in all directions."""
+        try:
+            return is_prepared(root) and is_seen_from_above(FrameStore(root, cache=False))
+        except OSError, ValueError:  # building the dataset reports an unfinished or damaged set
+            return False
 
     def identities(self) -> list[str]:
         """Return the identity of the subject of each clip, or the empty string.

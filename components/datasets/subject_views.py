@@ -11,12 +11,12 @@ from components.data.media.resize import fit_image
 from components.data.store.reader import FrameStore
 from components.data.store.student_examples import read_examples, select_sure, to_example
 from components.data.store.view_direction import (
-    ANY_ROTATION_DEG,
     UPRIGHT_ROTATION_DEG,
     is_seen_from_above,
 )
 from components.data.tracking.motion.keyframe_choice import FrameId
 from components.data.tracking.students.views import Views
+from registry.config.own_data import ANY_ROTATION_DEG
 from registry.data.map_style import MapStyleDataset
 from registry.errors import ConfigError
 from registry.findings import Finding

@@ -101,6 +101,14 @@ def used_variables(path: Path) -> set[str]:
     return _parse(path).used_names()
 
 
+def find_own_variables(path: Path) -> set[str]:
+    """Return the names that a file and its bases assign, unless they are shipped configs."""
+    files = [
+        each for each in _parse(path).walk() if not each.path.is_relative_to(SHIPPED_CONFIG_DIR)
+    ]
+    return {name for file in files for name in file.assignments}
+
+
 def unused_variables(path: Path) -> set[str]:
     """Return the names that a file and its bases assign but do not use."""
     file = _parse(path)

@@ -17,7 +17,7 @@ from typing import Any
 from mmengine.config import Config
 
 from registry import plugins
-from registry.composition.inferences import add_inferences
+from registry.composition.inferences import add_inferences, inference
 from registry.config import init_from, swaps
 from registry.config.class_names import with_registered_names
 from registry.config.data_override import locate_data, read_with_data, root_options
@@ -25,6 +25,7 @@ from registry.config.edits import Edit, drop_inherited_arguments, walk
 from registry.config.files import (
     RESOLVED_CONFIG_MESSAGE,
     describe_source,
+    find_own_variables,
     inherited_files,
     is_resolved,
     move_custom_imports,
@@ -49,6 +50,13 @@ from registry.config.options import (
     order_options,
     select_variables,
 )
+from registry.config.own_data import (
+    ANY_ROTATION_DEG,
+    LOCATION_KEYS,
+    ROTATION_VARIABLE,
+    needs_any_rotation,
+    unset_inherited_labels,
+)
 from registry.config.prior_skeleton import take_skeleton_from_prior
 from registry.config.runner_keys import (
     RUNNER_KEYS,
@@ -64,7 +72,6 @@ from registry.type_aliases import PathLike
 from registry.typecheck import to_plain
 
 IMPORT_KEYS = ("plugins", "custom_imports")
-LOCATION_KEYS = ("type", "frame_dataset", "root", "annotations")  # say where a dataset's files are
 
 
 def load_config(
@@ -89,7 +96,8 @@ def load_config(
             ``data.train.root`` works for clips of frames as it does for frames.
         data: another config, by name or path, whose data this method should use; see
             registry/config/data_override.py. A prepared set, a video or a folder of images becomes
-            the ``root`` of ``data.train``, and of the other splits of a benchmark.
+            the ``root`` of ``data.train``, and of the other splits of a benchmark. A config's
+            optional labelled frames then count only if an option names them.
 
     Returns:
         The resolved config: dicts, lists and numbers. ``origins`` holds the resolved init
@@ -125,11 +133,22 @@ def load_config(
     files = [file for file in (source, data_file) if isinstance(file, Path)]
     saved_dirs = [file.absolute().parent for file in files if file.suffix == ".json"]
     cfg = _resolve_config(source, options, data_file, saved_dirs)
+    if _has_default_rotation(source, options) and needs_any_rotation(cfg):
+        turning = {ROTATION_VARIABLE: ANY_ROTATION_DEG, **options}
+        cfg = _resolve_config(source, turning, data_file, saved_dirs)
+        add_inferences(cfg, [inference("top_view", ROTATION_VARIABLE, value=ANY_ROTATION_DEG)])
     if record is None:
         return cfg
     given = order_options([*record.options.items(), *given.items()])
     data_file = data_file.absolute() if data_file else record.data
     return LoadedConfig(cfg, replace(record, options=given, data=data_file).remember(cfg))
+
+
+def _has_default_rotation(source: Source, options: Mapping[str, Any]) -> bool:
+    """Return whether neither an option nor a file of the user sets the variable ``rotation``."""
+    if is_resolved(source) or ROTATION_VARIABLE in options:
+        return False
+    return ROTATION_VARIABLE not in find_own_variables(Path(str(source)))
 
 
 def plain_options(options: Mapping[str, Any] | None) -> dict[str, Any]:
@@ -268,6 +287,7 @@ def override(
     for changes in (written | options, options):
         init_from.drop_replaced_encoder(changed, changes)
     _require_named_datasets(changed, options)
+    unset_inherited_labels(changed, edits)
     return changed, options
 
 

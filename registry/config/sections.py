@@ -46,6 +46,7 @@ class Data:
             the files and folders that such a dataset names (strings with a slash) exist, it is
             skipped with a note, and so are the metrics that need it. If only some are missing,
             that is an error. One whose files an option names (``data.test.root=``) is required.
+            If a child or an option moves ``train`` and does not name it too, its ``root`` is None.
         transforms: batch transforms of the training batches, in order.
         workers: DataLoader workers; 0 loads in the training process.
     """

@@ -29,6 +29,7 @@ from registry.data.deferred_images import DeferredImages, identify_rows
 from registry.data.finder_masks import FINDER_MASK_KEYS, apply_transform, sample_with_masks
 from registry.data.shared_memory import fit_workers
 from registry.errors import ConfigError
+from registry.framing import unwrap_node
 from registry.runtime.device import select_device
 
 
@@ -275,7 +276,8 @@ def _with_three_channels(images: Tensor, is_clip: bool) -> Tensor:
 class LazyDatasets:
     """The datasets of a config, each built once, when first needed.
 
-    An optional one (``data.optional``) counts as absent if none of its files and folders exist.
+    An optional one (``data.optional``) counts as absent if its ``root`` is None, or if none of its
+    files and folders exist.
 
     Args:
         data: the ``data`` section.
@@ -301,6 +303,8 @@ class LazyDatasets:
         node = getattr(self.data, name)
         if not node:
             return f"the config has no data.{name}"
+        if name in self.data.optional and unwrap_node(node).get("root", "") is None:
+            return f"no labelled frames are named for these training data (data.{name}.root)"
         values = (value for key, value in walk(node, ".") if not key.endswith(".type"))
         paths = [value for value in values if isinstance(value, str) and "/" in value]
         if (

@@ -6,8 +6,14 @@ from copy import deepcopy
 from typing import Any
 
 from registry.build import resolve
-from registry.composition.inferences import add_inferences, get_inferences, inference
+from registry.composition.inferences import (
+    add_inferences,
+    get_inferences,
+    inference,
+    remove_inferences,
+)
 from registry.composition.misfit import find_parts, get_node
+from registry.config.own_data import ROTATION_VARIABLE
 from registry.config.total_batch import get_batch_sizes
 from registry.findings import Finding
 from registry.runtime.distributed import log_rank_zero
@@ -125,3 +131,26 @@ def keep_batch_per_process(cfg: Mapping[str, Any], state: Mapping[str, Any]) -> 
     log_rank_zero(Finding("batch_per_process", message, "note", size=stored_size))
     train = {key: value for key, value in cfg["train"].items() if key != "total_batch_size"}
     return {**cfg, "train": {**train, "batch_size": stored_size}}
+
+
+def keep_rotation(cfg: Mapping[str, Any], state: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return a config with the transforms of a run that began with its default ``rotation``.
+
+    Until 0.11.0, a view from above did not change that variable.
+
+    Args:
+        cfg: resolved config with which the run resumes.
+        state: contents of its checkpoint.
+    """
+    if not get_inferences(cfg, "top_view"):
+        return cfg
+    try:
+        stored = json.loads(state["config"])
+        rotation, transforms = stored[ROTATION_VARIABLE], stored["data"]["transforms"]
+    except TypeError, ValueError, LookupError, RecursionError:
+        return cfg  # the checks of resuming report a damaged checkpoint
+    if rotation == cfg[ROTATION_VARIABLE]:
+        return cfg
+    kept = {**cfg, ROTATION_VARIABLE: rotation, "data": {**cfg["data"], "transforms": transforms}}
+    remove_inferences(kept, "top_view", ROTATION_VARIABLE)
+    return kept

@@ -29,7 +29,7 @@ from registry.initialization import LoadedTensors
 from registry.io import checkpoint, provenance
 from registry.io.run_record import RECORD_KEY, RunRecord, read_framing, read_run_record
 from registry.io.start_weights import Weights, with_start
-from registry.migrations.training_state import keep_batch_per_process
+from registry.migrations.training_state import keep_batch_per_process, keep_rotation
 from registry.runtime.device import select_device
 from registry.runtime.distributed import copy_buffers_of_first_process, log_rank_zero, show_status
 from registry.runtime.modules import to_channels_last
@@ -122,7 +122,7 @@ class Job:
         else:
             self.state = checkpoint.load(resume)
             self.record = read_run_record(self.state, resume.parent)
-            self.cfg = cfg = keep_batch_per_process(cfg, self.state)
+            self.cfg = cfg = keep_rotation(keep_batch_per_process(cfg, self.state), self.state)
             check_resumable(self.state, resume, cfg)
             stored = json.loads(self.state["config"])
             self.init_notes = describe_changes(cfg, stored, resume)

@@ -44,6 +44,11 @@ def arguments(parser: Parser) -> None:
         "out of the training, and all runs are scored on them",
     )
     parser.add(
+        "--groups FILE",
+        "a CSV file with the columns clip and individual, so that no individual is both learned "
+        "from and scored (default: guessed from the names of the clips)",
+    )
+    parser.add(
         "--poses FILE",
         "the unpaired poses that KeypointGAN learns from (default: the labels of the "
         "training clips)",

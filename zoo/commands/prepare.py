@@ -68,7 +68,7 @@ def arguments(parser: Parser) -> None:
         choices=[*_dataset_names(), "flow"],
     )
     parser.add("[PATH ...]", "the videos, files or folders to read; for flow: CONFIG", dest="paths")
-    parser.add("--out DIR", "output folder; default: data/NAME")
+    parser.add("--out DIR", "output folder; default: data/NAME, unless that holds other recordings")
     text = f"for the networks of video and flow: {SHARED_ARGUMENTS['--device']['help']}"
     add_shared(parser, "--device", help=text)
     datasets = parser.add_argument_group("datasets and videos")

@@ -19,7 +19,6 @@ from components.data.media.video import VideoReader
 from components.data.pseudo_labels import select_labels
 from components.data.store.reader import FrameStore, is_prepared
 from components.data.store.student_examples import iter_originals, select_sure
-from components.data.store.view_direction import ANY_ROTATION_DEG
 from components.data.tracking.motion.cuts import are_photographs, sample_cuts
 from components.data.tracking.motion.keyframe_choice import FrameId, select_spans
 from components.data.tracking.motion.windows import box_centers, mask_box, window_around
@@ -30,6 +29,7 @@ from components.data.tracking.subjects.selection import add_learned
 from components.pipelines.heads import Heads
 from components.rendering.heads.crops import find_heads, to_box
 from registry.config.loader import load_config
+from registry.config.own_data import ANY_ROTATION_DEG
 from registry.errors import ConfigError
 from registry.findings import Finding
 from registry.image_size import as_pair

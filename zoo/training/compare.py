@@ -95,6 +95,7 @@ def compare(
     table: str | None = None,
     rehearse: bool = False,
     labels: PathLike | None = None,
+    groups: PathLike | None = None,
     poses: PathLike | None = None,
     ablate: bool | Collection[str] = False,
     switches: Mapping[str, Any] | Sequence[str] | None = None,
@@ -130,9 +131,10 @@ def compare(
             scores beside the published ones.
         rehearse: try a ``table`` with short runs on generated figures, in ``out/rehearsal``.
         labels: a file with keypoints in some frames of ``data``, on which all runs are scored. The
-            last 30 % of the labelled clips are the test set, with all others of their individuals
-            (``ann_1``, ``ann_2``), and no run learns from them. Of a single labelled clip, it is
-            the second half.
+            last 30 % of the labelled clips are the test set, with all others of their individuals,
+            and no run learns from them. Of a single labelled clip, it is the second half.
+        groups: a CSV file with the columns ``clip`` and ``individual``. Without it, the individuals
+            are guessed from names such as ``ann_1`` and ``ann_2``.
         poses: a file or folder of poses, for the configs that learn from them; by default
             ``labels``. Those of the test set are left out.
         ablate: also train each config without these parts, if it has them: ``background``,
@@ -166,7 +168,7 @@ def compare(
     """
     if table is not None:
         choices = {"CONFIG": configs, "--data": data, "--labels": labels, "--poses": poses}
-        choices |= {"--ablate": ablate, "--switch": switches, "--grid": grid}
+        choices |= {"--ablate": ablate, "--switch": switches, "--grid": grid, "--groups": groups}
         _refuse_beside_table({**choices, "--minutes": minutes is not None})
     elif rehearse:
         raise ConfigError("--rehearse tries a --table. For a config, use keypoint-zoo train.")
@@ -190,7 +192,7 @@ def compare(
         rank, world_size = init_independent_ranks(launcher)
         _refuse_clips_as_config(configs)
         needs_poses = bool(labels or poses) and any(map(takes_poses, configs))
-        shared = share_data(data, labels, poses, needs_poses)
+        shared = share_data(data, labels, poses, needs_poses, groups)
         paper = None if table is None else plan_table(table, folder, seeds, options, rehearse)
         if paper:
             runs = paper.runs

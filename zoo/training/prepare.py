@@ -13,9 +13,10 @@ from typing import TYPE_CHECKING, Any
 
 from components.data.formats.regions import read_regions, require_regions
 from components.data.store import writer
+from components.data.store.database import list_recorded_files
 from components.data.store.label_checks import check_labels
 from components.data.store.reader import FrameStore
-from components.data.store.recordings import use_named_device
+from components.data.store.recordings import Recordings, use_named_device
 from components.data.tracking.subjects.find import FILE_FINDER, PREPARE_AGAIN_HINT, finder_config
 from components.data.tracking.subjects.selection import SubjectLike, format_selection
 from registry.advice import public_function
@@ -133,7 +134,8 @@ def prepare(
 ) -> PreparedSet:
     """Find the subject of recordings, and store a square crop and a mask for each frame.
 
-    Calling it again continues after an interruption, and adds new recordings to the set.
+    Calling it again continues after an interruption. New recordings join the set if you name it as
+    ``out``, or if ``source`` also holds all of its recordings.
 
     Args:
         source: a video, a folder of frames, a folder of these, or a list.
@@ -155,7 +157,8 @@ def prepare(
         verbose: write the summary to stderr, after the progress.
 
     Raises:
-        ConfigError: an option or the labels are wrong, or ``out`` was prepared otherwise.
+        ConfigError: an option or the labels are wrong, or ``out`` was prepared otherwise or, as a
+            default, holds other recordings.
         OSError, ValueError: nothing can be read, or the set cannot be written.
 
     Example:
@@ -186,6 +189,8 @@ def prepare(
         raw = inputs[0] if len(inputs) == 1 else inputs
         with use_named_device(device and str(device)):
             built = _build_reader(reader, {"raw": raw, **arguments})
+            if out is None and isinstance(built, Recordings):
+                _refuse_other_recordings(folder, built)
             if masks is not None:  # so that the set notices when they change
                 origin["masks"] = _digest_masks(Path(masks))
             result = writer.prepare(
@@ -210,6 +215,17 @@ def prepare(
         for line in prepared.summary:
             write_line(line)
     return prepared
+
+
+def _refuse_other_recordings(folder: Path, reader: Recordings) -> None:
+    """Keep new recordings out of a default folder that holds others, perhaps of another subject."""
+    stored = set(map(os.path.realpath, list_recorded_files(folder)))
+    given = {os.path.realpath(clip.file) for clip in reader.iter_labels()}
+    if given - stored and (others := sorted(stored - given)):
+        raise ConfigError(
+            f"'{folder}' already holds {list_some(others, 1)}. For a set of its own, give another "
+            f"--out. To learn from both together, give --out {folder}."
+        )
 
 
 def _build_reader(name: str, arguments: dict[str, Any]) -> Any:

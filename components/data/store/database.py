@@ -149,6 +149,15 @@ def connect(root: PathLike) -> sqlite3.Connection:
     return database
 
 
+def list_recorded_files(root: PathLike) -> list[str]:
+    """Return the files from which the clips of a set were read; none without a readable set."""
+    try:
+        with contextlib.closing(connect(root)) as database:
+            return [file for (file,) in database.execute("SELECT DISTINCT file FROM clips")]
+    except OSError, ValueError, sqlite3.Error:  # writing to it reports a damaged one
+        return []
+
+
 def read_about(database: sqlite3.Connection) -> dict[str, Any]:
     """Return the table ``about`` of a set, by key."""
     rows = database.execute("SELECT key, value FROM about")

@@ -5,7 +5,7 @@ import numpy as np
 
 from components.data.store.reader import FrameStore
 
-UPRIGHT_ROTATION_DEG, ANY_ROTATION_DEG = 15, 180  # of training images, to either side
+UPRIGHT_ROTATION_DEG = 15  # of training images, to either side
 MAX_FRAMES, MASK_SIZE = 200, 64
 MIN_ELONGATION = 0.4  # a body that is half as long again as wide; a rounder one has no clear axis
 MAX_AREA_CHANGE = 0.25  # from the median; a mask that lacks parts may point anywhere

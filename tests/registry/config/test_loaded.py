@@ -64,4 +64,4 @@ def test_frames_reach_the_dataset_that_reads_them(tmp_path):
 
 def test_the_folder_of_a_benchmark_serves_all_its_splits(tmp_path):
     assert "data/simple_h36m" not in str(load_config("keypointgan_h36m", data=tmp_path))
-    assert load_config("imm_photos", data=tmp_path)["data"]["test"]["root"] == "data/labelled"
+    assert load_config("imm_photos", data=tmp_path)["data"]["test"]["root"] is None

@@ -9,7 +9,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from components.data.store.reader import FrameStore
-from components.data.store.view_direction import ANY_ROTATION_DEG, is_seen_from_above
+from components.data.store.view_direction import is_seen_from_above
+from registry.config.own_data import ANY_ROTATION_DEG
 from registry.errors import ConfigError
 from registry.limits import MAX_MINUTES, refuse_above
 from registry.runtime.device import select_device

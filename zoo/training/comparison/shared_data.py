@@ -2,7 +2,6 @@
 
 import glob
 import os
-import re
 import warnings
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -26,11 +25,9 @@ from registry.framing import unwrap_node
 from registry.type_aliases import Array, PathLike
 from registry.wording import format_count, list_some
 from zoo.training.comparison.held_out_poses import find_held_out_poses
+from zoo.training.comparison.individuals import describe_guess, guess_individuals, read_individuals
 
 TEST_SHARE = 0.3  # of the labelled clips
-# Clips whose names differ only in this show one individual: ann/walk, ann/run; or ann_1, ann_2.
-LAST_WORD = r"/[^/]*$|[_#][^/_#]*$"
-MIN_INDIVIDUALS = 3  # with fewer, the shared part of the names means something else
 SHARED_METRIC = {"type": "metrics/regression"}  # suits discovered and named points alike
 DIRECT_METRIC = "metrics/keypoint_error"
 SCORING_KEYS = ("data.fit", "data.test", "evaluate")
@@ -106,12 +103,16 @@ def _read(config: ConfigRef) -> Mapping[str, Any]:
 
 
 def share_data(
-    data: PathLike | None, labels: PathLike | None, poses: PathLike | None, needs_poses: bool
+    data: PathLike | None,
+    labels: PathLike | None,
+    poses: PathLike | None,
+    needs_poses: bool,
+    groups: PathLike | None = None,
 ) -> SharedData:
     """Choose the test frames, and keep them and their poses out of the training.
 
     Args:
-        data, labels, poses: as for :func:`zoo.compare`.
+        data, labels, poses, groups: as for :func:`zoo.compare`.
         needs_poses: a config learns from poses.
 
     Raises:
@@ -122,6 +123,8 @@ def share_data(
             "--poses: none of these configs learns from poses. Add keypointgan_video, or leave "
             "them out."
         )
+    if groups is not None and labels is None:
+        raise ConfigError("--groups divides the labelled clips. Give --labels too.")
     if labels is None and poses is None:
         return SharedData(data)
     if data is None or locate_data(data) is not None:
@@ -139,9 +142,9 @@ def share_data(
     notes: list[Finding] = []
     splits: dict[str, Any] = {}
     if labels is not None:
-        train, test, first_held_out, note = _hold_out(frames)
+        train, test, first_held_out, remarks = _hold_out(frames, groups)
         splits = {"train": train, "fit": labelled | train, "test": labelled | test}
-        notes.append(note)
+        notes += remarks
     prior: dict[str, Any] = {}
     if needs_poses:
         if poses is None:
@@ -165,8 +168,10 @@ def _build_quietly(node: Mapping[str, Any], flag: str) -> Any:
         return build(dict(node), flag, "datasets")
 
 
-def _hold_out(frames: Frames) -> tuple[dict[str, Any], dict[str, Any], Array, Finding]:
-    """Return the arguments that select the training and the test frames, and a note on them.
+def _hold_out(
+    frames: Frames, groups: PathLike | None
+) -> tuple[dict[str, Any], dict[str, Any], Array, list[Finding]]:
+    """Return the arguments that select the training and the test frames, and notes on them.
 
     The array (C,) has the frame of each clip from which on it is held out. Whole clips are, since
     neighbouring frames are nearly equal, and with them all other clips of their individual.
@@ -175,10 +180,19 @@ def _hold_out(frames: Frames) -> tuple[dict[str, Any], dict[str, Any], Array, Fi
     starts = np.cumsum(source.lengths) - source.lengths
     clips = np.searchsorted(starts, source.labelled, side="right") - 1
     labelled, names = np.unique(clips).tolist(), source.names()
+    if groups is None:
+        individuals = guess_individuals(names, labelled)
+    else:
+        individuals = read_individuals(groups, names)
+        if len({individuals[clip] for clip in labelled}) < 2:
+            raise ConfigError(
+                "--groups: all labelled clips show one individual. Label another one, or leave "
+                "out --groups to score on that individual's last clips."
+            )
     if len(labelled) > 1:
-        individuals = [re.sub(LAST_WORD, "", name) or name for name in names]
-        if len({individuals[clip] for clip in labelled}) < MIN_INDIVIDUALS:
-            individuals = names
+        # in the order of their individuals, so that few of these hold the last clips
+        order = list(dict.fromkeys(individuals[clip] for clip in labelled))
+        labelled.sort(key=lambda clip: order.index(individuals[clip]))
         last = {individuals[c] for c in labelled[-max(round(TEST_SHARE * len(labelled)), 1) :]}
         last -= {individuals[labelled[0]]}
         held_out = [name for name, individual in zip(names, individuals) if individual in last]
@@ -191,7 +205,8 @@ def _hold_out(frames: Frames) -> tuple[dict[str, Any], dict[str, Any], Array, Fi
             clips=list_some(held_out),
         )
         first_held_out = np.where(np.isin(names, held_out), 0, source.lengths)
-        return {"exclude": patterns}, {"include": patterns}, first_held_out, note
+        notes = [note, describe_guess(names, held_out)] if groups is None else [note]
+        return {"exclude": patterns}, {"include": patterns}, first_held_out, notes
 
     middles, name = (source.lengths + 1) // 2, names[labelled[0]]
     if len(set(source.labelled >= (starts + middles)[clips])) < 2:
@@ -201,7 +216,7 @@ def _hold_out(frames: Frames) -> tuple[dict[str, Any], dict[str, Any], Array, Fi
         )
     message = "scored on the second half of {clip}; the runs learn from the first half of each clip"
     note = Finding("held_out_half", message, "note", clip=name)
-    return {"half": "first"}, {"half": "second"}, middles, note
+    return {"half": "first"}, {"half": "second"}, middles, [note]
 
 
 def _place_poses(prior: Mapping[str, Any], frames: Frames) -> tuple[dict[str, Any], list[Finding]]:
