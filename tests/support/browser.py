@@ -15,26 +15,40 @@ def opened(server):
 
     Afterwards, check that no script has failed, and that nothing is cut off at a phone's width.
     """
-    browser = shutil.which("chromium")
-    if browser is None:
-        server.server_close()
+    with server, launched() as window, opened_in(window, server) as page:
+        yield page
+
+
+@contextlib.contextmanager
+def launched():
+    """Yield a Chromium for `opened_in`, which a file's tests share; `opened` fails meanwhile."""
+    if (browser := shutil.which("chromium")) is None:
         pytest.skip("no chromium")
     from playwright.sync_api import sync_playwright
 
-    wrong = []
-    with server, sync_playwright() as tool:
-        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+    with sync_playwright() as tool:
         window = tool.chromium.launch(executable_path=browser)
-        page = window.new_context(viewport={"width": 1000, "height": 800}).new_page()
-        page.set_default_timeout(60_000)
-        page.on("pageerror", lambda error: wrong.append(str(error)))
-        page.goto(server.address)
-        yield page
-        page.set_viewport_size({"width": PHONE, "height": 700})
-        assert page.evaluate("document.documentElement.scrollWidth") <= PHONE
-        assert wrong == []
+        yield window
         window.close()
-        server.shutdown()
+
+
+@contextlib.contextmanager
+def opened_in(window, server):
+    """Yield the page of a server in a browser that is `launched`, with the checks of `opened`."""
+    wrong = []
+    with server, window.new_context(viewport={"width": 1000, "height": 800}) as context:
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        try:
+            context.set_default_timeout(60_000)
+            context.on("weberror", lambda event: wrong.append(str(event.error)))
+            page = context.new_page()
+            page.goto(server.address)
+            yield page
+            page.set_viewport_size({"width": PHONE, "height": 700})
+            assert page.evaluate("document.documentElement.scrollWidth") <= PHONE
+            assert wrong == []
+        finally:
+            server.shutdown()
 
 
 def locate(page, fractions):

@@ -66,8 +66,13 @@ def merge_edit(base: Array, edited: Array, saved: Array, *, is_single: bool) -> 
     Shapes:
         three of (N, J, 2), each with its own N -> (N, J, 2)
     """
-    if base.shape == saved.shape and is_same(base, saved).all():
-        return edited
+    if base.shape == saved.shape and _is_close(base, saved).all():
+        merged = edited.copy()
+        # Another tab may have moved a point by less than the rounding.
+        is_untouched = is_same(edited[:, None], base) & np.isfinite(base[..., 0])
+        rows, sources, points = is_untouched.nonzero()
+        merged[rows, points] = saved[sources, points]
+        return merged
     is_single = is_single and max(map(len, (base, edited, saved))) <= 1
     edited_of, saved_of = (_pair(base, other, is_single) for other in (edited, saved))
     merged, added = saved.copy(), []
@@ -78,7 +83,7 @@ def merge_edit(base: Array, edited: Array, saved: Array, *, is_single: bool) -> 
         elif after is not None:
             is_changed = ~is_same(before, after)
             merged[saved_of[index], is_changed] = after[is_changed]
-        elif is_same(before, saved[saved_of[index]]).all():
+        elif _is_close(before, saved[saved_of[index]]).all():
             merged[saved_of[index]] = np.nan
     new = np.delete(edited, list(edited_of.values()), axis=0)
     new_elsewhere = np.setdiff1d(range(len(saved)), list(saved_of.values())).astype(int)
@@ -94,7 +99,16 @@ def merge_edit(base: Array, edited: Array, saved: Array, *, is_single: bool) -> 
 
 
 def is_same(first: Array, second: Array) -> Array:
-    """Return for each point (..., 2) whether it is in the same place or state in both."""
+    """Return for each point (..., 2) whether a tab has left its place and state as they were.
+
+    The comparison is exact, since a move of any size is an edit, and small ones add up.
+    """
+    is_equal = (first == second) | (np.isnan(first) & np.isnan(second))
+    return np.asarray(is_equal.all(axis=-1))
+
+
+def _is_close(first: Array, second: Array) -> Array:
+    """Return `is_same` for points of which one may have been read from the table."""
     is_close = np.isclose(first, second, rtol=0, atol=ROUNDING, equal_nan=True)
     return np.asarray(is_close.all(axis=-1))
 

@@ -1,5 +1,6 @@
 // Sends the edits of page.html in order, and keeps those that do not arrive until they do.
 const RETRY_MS = 1500;
+const TABLE_ROUNDING_PX = .02;
 const outbox = new Map();  // frame -> its latest edit that is not saved yet
 const known = new Map();  // frame -> its instances and its mark, as this tab has last loaded or saved them
 let pendingSaves = Promise.resolve(), retry, failure = "";
@@ -31,6 +32,9 @@ async function send(key, edit) {
     const answer = await request(`points/${key}`,
       {...edit, base: base.instances, revision: base.revision, empty: edit.empty === base.empty ? null : edit.empty});
     known.set(key, {...edit, revision: base.revision});
+    describeUnwritten(answer.unwritten);
+    // If a further edit follows, its answer will do.
+    if (outbox.get(key) === edit && key === frameKey(clip, t) && !drag) showSaved(key, edit, answer);
     if (answer.is_written === false) setStatus(LATER_NOTE, false, "quality");
   } catch (error) {
     if (!error.isRefused) return !(failure = error.message);
@@ -39,6 +43,29 @@ async function send(key, edit) {
   if (outbox.get(key) === edit) outbox.delete(key);
   localStorage.removeItem(storageKey(key));
   return true;
+}
+// Shows the frame as it is saved, if that is not the edit, because another tab or program has changed it too.
+function showSaved(key, edit, {instances, empty: isMarked}) {
+  const isSamePoint = (p, q) => Array.isArray(p) && Array.isArray(q) ?
+    p.every((value, i) => Math.abs(value - q[i]) * frameSize[i] < TABLE_ROUNDING_PX) : p === q;
+  const isSaved = (sent, i) =>  // a set may have sorted its animals
+    (state.result ? [instances[i]] : instances).some(saved => saved.every((p, k) => isSamePoint(p, sent[k])));
+  if (isMarked === edit.empty && instances.length === edit.instances.length && edit.instances.every(isSaved)) return;
+  const index = animals.indexOf(animal);
+  const guessed = state.result || (animals.length === 1 && !isMarked) ? animals : [];  // which keep their order
+  const [suggested, unsure, trails] = ["suggested", "unsure", "trail"].map(field => guessed.map(a => a[field]));
+  animals = toAnimals({instances, suggested, unsure, trails});
+  animal = animals[index] ?? animals[0];
+  [isEmpty, undoStack, pressed] = [isMarked, [], null];  // an undo would take the other changes back too
+  known.set(key, {...known.get(key), instances, empty: isMarked});
+  markFrame();
+  setStatus("This frame was changed elsewhere too. It now shows what is saved.");
+  draw();
+}
+function describeUnwritten(reason) {
+  $("unwritten").hidden = !reason;
+  $("unwritten").textContent = "Your changes are saved, but the tables lack them. They are written with your next " +
+    `change or when you end the command, once this is solved: ${reason}`;
 }
 async function showRefusal(message) {  // with what is saved in place of the edit
   setStatus(message, true);

@@ -4,7 +4,14 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
-from components.data.formats.regions import Regions, parse_regions, read_regions, write_regions
+from components.data.formats.regions import (
+    MAX_OVERLAP,
+    MIN_SIDE,
+    Regions,
+    parse_regions,
+    read_regions,
+    write_regions,
+)
 from components.data.media.files import check_exists
 from components.data.media.recording import Recording
 from components.data.store.reader import is_prepared
@@ -66,6 +73,8 @@ class RegionSession(SerialSession):
                     "regions": content.get("regions", []),
                     "zones": content.get("zones", []),
                     "revision": revision,
+                    "min_side": MIN_SIDE,
+                    "max_overlap": MAX_OVERLAP,
                 }
             case ["image", index], None if index.isdecimal():
                 return self._images[int(index)]

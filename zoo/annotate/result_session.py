@@ -20,7 +20,7 @@ from components.data.media.video import (
 )
 from components.visualization.landmarks import UNSURE_SCORE
 from registry.type_aliases import Array
-from zoo.annotate.page_points import from_page, is_same, to_page
+from zoo.annotate.page_points import PagePoints, from_page, is_same, to_page
 from zoo.annotate.serving import SerialSession, encode_jpeg
 from zoo.results.clips import TRAIL_FRAMES
 from zoo.results.corrected_frames import Pose, frame_key, locate
@@ -31,6 +31,7 @@ from zoo.results.tracks import Tracks
 NUM_DOUBTFUL_FRAMES = 50
 NUM_CACHED_IMAGES = 64  # a moment is stepped through back and forth
 MAX_WRITE_SECONDS = 1.0  # results that take longer are written at the end, and not at each click
+SAME_POINT_PX = 1e-3  # between a prediction and the copy of it that the page sends back
 
 
 class ResultSession(SerialSession):
@@ -63,6 +64,7 @@ class ResultSession(SerialSession):
         self.results.restore()
         self._num_frames, self._doubts = num_frames, find_doubts(tracks, num_frames)
         self._writes_at_once = True
+        self._unwritten = ""  # why the tables lack a change that is saved
         self._frames: Iterator[Pixels] = iter(())
         self._next_frame = len(tracks.xy)  # the one that `_frames` yields next
         self._get_image = lru_cache(NUM_CACHED_IMAGES)(self._encode_image)
@@ -85,10 +87,14 @@ class ResultSession(SerialSession):
             case ["points", "0", frame], {"names": names, "instances": list(instances)}:
                 if names != list(self.results.tracks.names):
                     raise ValueError("the result has other points by now. Reload the page.")
-                self._correct(
-                    self._parse_frame(frame), instances, body.get("base"), body.get("revision")
-                )
-                return {"is_written": self._writes_at_once}
+                t = self._parse_frame(frame)
+                self._correct(t, instances, body.get("base"), body.get("revision"))
+                return {
+                    "instances": self._to_page(self._get_decided(t), t),
+                    "empty": False,
+                    "is_written": self._writes_at_once,
+                    "unwritten": self._unwritten,
+                }
             case ["swap"], [int(first), int(second), int(frame)]:
                 self._swap((first, second, frame), [*self.swaps, (first, second, frame)])
                 return self._get_state()
@@ -113,12 +119,25 @@ class ResultSession(SerialSession):
         edited = from_page(instances, len(tracks.names))
         points = (edited + 1) / 2 * self._size(t) - 0.5
         if base is not None:
-            is_kept = is_same(from_page(base, len(tracks.names)), edited)
-            points[is_kept] = self._get_decided(t)[is_kept]
+            before, decided = from_page(base, len(tracks.names)), self._get_decided(t)
+            # An edit accepts the other predictions too, which must not undo another tab's work.
+            offsets = np.linalg.norm(points - self._get_predicted(t)[..., :2], axis=-1)
+            is_accepted = np.isnan(before[..., 0]) & (offsets < SAME_POINT_PX)
+            is_kept = is_same(before, edited) | (is_accepted & ~np.isnan(decided[..., 0]))
+            points[is_kept] = decided[is_kept]
         self.results.correct(t, points)
         if self._writes_at_once:
-            start = time.process_time()
+            self._write_tables()
+
+    def _write_tables(self) -> None:
+        """Put the saved corrections into the results, or note why that has failed."""
+        start = time.process_time()
+        try:
             self.results.write_corrected()
+        except (OSError, ValueError) as error:
+            self._unwritten = str(error)
+        else:
+            self._unwritten = ""
             self._writes_at_once = time.process_time() - start < MAX_WRITE_SECONDS
 
     def _swap(self, swap: tuple[int, int, int], swaps: list[tuple[int, int, int]]) -> None:
@@ -128,10 +147,9 @@ class ResultSession(SerialSession):
         except OSError as error:
             if self.results.tracks is before:
                 raise
-            raise OSError(
-                f"{error} The change is kept, but some files lack it until the next change or the "
-                "next start of annotate."
-            ) from error
+            self._unwritten = str(error)
+        else:
+            self._unwritten = ""
         finally:
             if self.results.tracks is not before:
                 self.swaps = swaps
@@ -181,9 +199,10 @@ class ResultSession(SerialSession):
             "whole_frames": True,
             "model": True,
             "matching": False,
+            "unwritten": self._unwritten,
             "result": {
                 "individuals": list(tracks.individuals or (f"#{n + 1}" for n in range(count))),
-                "can_swap": tracks.tracked and count > 1,
+                "partners": _list_partners(tracks),
                 "predicted": None if predicted is None else predicted.tolist(),
                 "fps": tracks.fps or DEFAULT_FPS,
                 "swaps": self.swaps,
@@ -202,28 +221,35 @@ class ResultSession(SerialSession):
                 points[k] = own.get(name, np.nan) or np.inf
         return decided
 
-    def _get_revision(self, t: int) -> int:
-        """Return a number that changes with a frame's predictions, but not with its corrections."""
+    def _get_predicted(self, t: int) -> Array:
+        """Return x, y and score (N, K, 3) of the model's points, whatever has been corrected."""
         tracks = self.results.tracks
-        frame, xy = self.results.corrections.get(frame_key(tracks, t)), tracks.xy[t].copy()
+        frame = self.results.corrections.get(frame_key(tracks, t))
+        points = np.dstack((tracks.xy[t], tracks.confidence[t]))
         for n, k in np.argwhere(~np.isnan(self._get_decided(t)[..., 0])):
             assert frame is not None
-            xy[n, k] = frame.poses[n].predicted.get(tracks.names[k], [np.nan] * 2)[:2]
+            points[n, k] = frame.poses[n].predicted.get(tracks.names[k], np.nan)
+        return points
+
+    def _get_revision(self, t: int) -> int:
+        """Return a number that changes with a frame's predictions, but not with its corrections."""
+        xy = self._get_predicted(t)[..., :2].astype(self.results.tracks.xy.dtype)
         return zlib.crc32(np.nan_to_num(xy).tobytes())
 
     def _get_points(self, t: int) -> dict[str, Any]:
         tracks, size = self.results.tracks, self._size(t)
         first = t if tracks.may_be_unrelated else max(t - TRAIL_FRAMES, 0)
+        predicted = self._get_predicted(t)
         centres = np.ma.masked_invalid(tracks.xy[first : t + 1]).mean(axis=2).filled(np.nan)
         doubts = [doubt for doubt in self._doubts if doubt.frame == t]
         points = {
             "instances": self._get_decided(t),
-            "suggested": tracks.xy[t],
+            "suggested": predicted[..., :2],
             "trails": centres.swapaxes(0, 1),
         }
         return {
-            **{key: to_page(2 * (xy.astype(float) + 0.5) / size - 1) for key, xy in points.items()},
-            "unsure": (tracks.confidence[t] < UNSURE_SCORE).tolist(),
+            **{key: self._to_page(xy, t) for key, xy in points.items()},
+            "unsure": (predicted[..., 2] < UNSURE_SCORE).tolist(),
             "revision": self._get_revision(t),
             "size": size,
             "recorded": [[0, 0], [1, 1]],
@@ -233,6 +259,9 @@ class ResultSession(SerialSession):
             "doubted": doubts[0].individuals if doubts else [],
             "note": f"Check this frame: {'; '.join(d.reason for d in doubts)}." * bool(doubts),
         }
+
+    def _to_page(self, pixels: Array, t: int) -> list[PagePoints]:
+        return to_page(2 * (pixels.astype(float) + 0.5) / self._size(t) - 1)
 
     def _size(self, t: int) -> tuple[int, int]:
         return self._get_image(t)[1]
@@ -250,6 +279,16 @@ class ResultSession(SerialSession):
                 raise ValueError(f"'{tracks.source}' ends before frame {t}.")
             image, self._next_frame = expand_gray(frame), t + 1
         return encode_jpeg(image), (image.shape[1], image.shape[0])
+
+
+def _list_partners(tracks: Tracks) -> list[list[int]]:
+    """Return for each individual those with which it can be swapped: the others of its region."""
+    individuals, regions = range(tracks.xy.shape[1]), tracks.regions
+    homes = [regions.region_of(n) if regions else None for n in individuals]
+    return [
+        [m for m in individuals if tracks.tracked and m != n and homes[m] == homes[n]]
+        for n in individuals
+    ]
 
 
 def _open_video(path: str, tracks: Tracks) -> VideoReader:

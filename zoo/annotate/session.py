@@ -115,8 +115,9 @@ class AnnotationSession(LabelProject):
 
         The paths are ``/state``, ``/{image,detail,points,suggestions}/CLIP/T`` and
         ``/keypoints/{add,rename,remove,connect}``. A body sent to ``/points`` has the ``names``
-        that the sender knows, and the arguments of `set_instances`. One sent to ``/keypoints``
-        lists the arguments, and gets the new state with a ``message``.
+        that the sender knows, and the arguments of `set_instances`; it gets the frame as it is
+        saved. One sent to ``/keypoints`` lists the arguments, and gets the new state with a
+        ``message``.
         """
         if path == "/state" or path.startswith("/points/"):
             self.refresh()
@@ -145,7 +146,9 @@ class AnnotationSession(LabelProject):
                     if body["names"] != list(self.names):
                         raise ValueError("the points were changed elsewhere. Reload the page.")
                     arguments = body["instances"], body.get("base"), body.get("empty")
-                    return {"frames": self.set_instances(*frame, *arguments)}
+                    count = self.set_instances(*frame, *arguments)
+                    saved = to_page(self.get_labels(frame))
+                    return {"frames": count, "instances": saved, "empty": frame in self.empty}
             self._check_frame(*frame)
             with self._store_lock:
                 size = self.data.size(*frame).tolist()  # previews are served as squares

@@ -23,6 +23,15 @@ from zoo.cli.output import notice
 
 PNG_SIGNATURE = b"\x89PNG"
 INCLUDE = re.compile(rb"<!-- include ([\w./]+) -->")
+WRONG_ADDRESS_PAGE = b"""<!doctype html>
+<html lang="en">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>Open the new address</title>
+<body style="max-width: 40rem; margin: 2rem auto; padding: 0 1rem; font: 16px/1.4 system-ui">
+<h1>This address is outdated or incomplete</h1>
+<p>The command makes a new address each time that it starts. Open the one that it has printed in
+the terminal, with its last slash, and close this tab.</p>
+"""
 
 
 class PageServer(ThreadingHTTPServer):
@@ -132,8 +141,7 @@ def create_server(page: Path, handler: Callable[[str, Any], Any], port: int = 0)
             if slash and secrets.compare_digest(secret.encode(), self.server.secret.encode()):
                 self.path = f"/{rest}"
                 return True
-            advice = "Open the whole address that the command has printed, with its last slash"
-            self.send_error(HTTPStatus.FORBIDDEN, explain=advice)
+            self._send("text/html; charset=utf-8", WRONG_ADDRESS_PAGE, HTTPStatus.FORBIDDEN)
             return False
 
         def log_message(self, *_: Any) -> None:

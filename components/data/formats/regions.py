@@ -289,7 +289,7 @@ def _check_zones(zones: Sequence[Region], regions: Sequence[Region]) -> None:
     for zone in set(zones).difference(*by_arena):
         raise ValueError(
             f"the zone '{zone.name}' lies in no region, so no animal is tracked there. Move it, or "
-            "draw a region around its arena."
+            "draw a region around its arena. If the frame shows one arena, make all regions zones."
         )
 
 
@@ -323,11 +323,12 @@ def _parse_region(entry: Any, kind: str, number: int, frame_size: tuple[int, int
         raise ValueError(f"width_cm of {where} must exceed 0. Measure it, or leave it out.")
     region = Region(name, animals * (kind == "region"), shape, tuple(values), frame_size, width_cm)
     if kind == "zone" and shape == "polygon" and _crosses_itself(region.corners):
-        raise ValueError(f"the outline of {where} crosses itself. List its corners in their order.")
+        raise ValueError(f"the outline of {where} crosses itself. Put its corners in their order.")
     if min(region.mask.shape) < MIN_SIDE or region.mask.sum() < MIN_SIDE**2:
         raise ValueError(
             f"{where} covers less than {MIN_SIDE} x {MIN_SIDE} pixels of the frame of "
-            f"{frame_size[0]} x {frame_size[1]}. Give its place in pixels, from the top left."
+            f"{frame_size[0]} x {frame_size[1]}. Enlarge or remove it. Its place is in pixels, "
+            "from the top left."
         )
     return region
 

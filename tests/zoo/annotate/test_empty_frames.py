@@ -163,10 +163,12 @@ def test_marking_in_a_browser(data):
         assert session.empty == {first}
         assert page.get_attribute("#frames button", "class") == "labelled empty"
         assert "Empty: 1." in page.inner_text("#progress")
+        press("ArrowLeft")
         press("Enter")
         assert (session.empty, list(session.points)) == (set(), [first])
         press("z")
         assert (session.empty, session.points) == ({first}, {})
+        press("ArrowLeft")
         press("Enter")
         placed = session.points[first]
         page.once("dialog", lambda dialog: dialog.dismiss())

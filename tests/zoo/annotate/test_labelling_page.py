@@ -154,7 +154,7 @@ def test_a_slow_save_undoes_no_later_click(data):
         page.wait_for_selector("#names button")
         first = session.proposed[0]
         page.route("**/points/*/*", lambda route: held.append(route), times=1)
-        for key in ("Enter", "ArrowRight", "Enter", "n"):
+        for key in ("ArrowLeft", "Enter", "Shift+ArrowRight", "Enter", "n"):
             page.keyboard.press(key)
         page.evaluate("request('state')")  # what was sent before has arrived
         held[0].continue_()

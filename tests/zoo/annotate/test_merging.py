@@ -14,6 +14,7 @@ from zoo.cli.web_server import create_server
 
 GONE = (np.nan, np.nan)
 A, B, MOVED = [(0.1, 0.1), (0.2, 0.2)], [(-0.5, 0.5), (-0.6, 0.6)], (0.4, 0.3)
+NUDGED = (0.1001, 0.1)
 
 
 @for_each(
@@ -27,6 +28,9 @@ A, B, MOVED = [(0.1, 0.1), (0.2, 0.2)], [(-0.5, 0.5), (-0.6, 0.6)], (0.4, 0.3)
         ([A], [], [[A[0], MOVED]], True, [[A[0], MOVED]]),  # and the other's correction
         ([A, B], [A, [B[0], MOVED]], [B], False, [[B[0], MOVED]]),  # the other has deleted A
         ([A], [[A[0], MOVED]], [], True, [[A[0], MOVED]]),
+        ([A], [[NUDGED, A[1]]], [[A[0], MOVED]], True, [[NUDGED, MOVED]]),  # any move counts
+        ([A], [[A[0], MOVED]], [[NUDGED, A[1]]], True, [[NUDGED, MOVED]]),  # also the other's
+        ([B, A], [A], [B, [NUDGED, A[1]]], False, [[NUDGED, A[1]]]),
     ],
 )
 def test_an_edit_changes_only_what_it_has_touched(base, edited, saved, is_single, expected):

@@ -3,7 +3,7 @@
 import copy
 import re
 import shlex
-from contextlib import closing
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 import numpy as np
@@ -15,8 +15,9 @@ from components.data.formats.regions import read_regions
 from components.data.media.video_writer import write_video
 from components.data.synthetic.rodents.body import KEYPOINT_NAMES
 from components.data.synthetic.rodents.scenes import Scene
-from tests.support.browser import opened
+from tests.support.browser import opened_in
 from tests.support.paths import ROOT
+from tests.support.tiny.colour_animals import draw, make_model
 from zoo.annotate.regions import PAGE, RegionSession
 from zoo.cli import main
 from zoo.cli.web_server import create_server
@@ -55,9 +56,11 @@ class Pointer:
         self.page, self.box = page, page.locator("canvas").bounding_box()
         self.scale = self.box["width"] / width
 
+    def locate(self, x, y):
+        return self.box["x"] + (x + 0.5) * self.scale, self.box["y"] + (y + 0.5) * self.scale
+
     def to(self, x, y):
-        left, top = self.box["x"], self.box["y"]
-        self.page.mouse.move(left + (x + 0.5) * self.scale, top + (y + 0.5) * self.scale)
+        self.page.mouse.move(*self.locate(x, y))
 
     def drag(self, *points):
         self.to(*points[0])
@@ -94,7 +97,7 @@ def test_the_slider_says_where_its_frames_lie(tmp_path):
 
 
 @pytest.mark.slow
-def test_regions_are_drawn_changed_and_removed(tmp_path):
+def test_regions_are_drawn_changed_and_removed(browser, tmp_path):
     write_video(video := tmp_path / "clip.mp4", [np.zeros((200, 300, 3), np.uint8)] * 3, 25)
     session = RegionSession(video, file := tmp_path / "rig.yaml")
 
@@ -102,10 +105,11 @@ def test_regions_are_drawn_changed_and_removed(tmp_path):
         pointer.wait()
         return {r.name: (r.animals, r.shape, r.values) for r in read_regions(file).regions}
 
-    with closing(session), opened(create_server(PAGE, session.handle_request)) as page:
+    with closing(session), opened_in(browser, create_server(PAGE, session.handle_request)) as page:
         pointer = Pointer(page, 300)
         page.locator("#time").fill("2")
         page.locator("#caption", has_text="near frame 2, at 0:00:00").wait_for()
+        page.click("#arena")
         pointer.drag((90, 80), (10, 20))
         page.click("#circle")
         pointer.drag((150, 50), (180, 90))
@@ -139,11 +143,12 @@ def test_regions_are_drawn_changed_and_removed(tmp_path):
 
 
 @pytest.mark.slow
-def test_zones_are_drawn_in_an_arena_and_a_name_is_saved_as_it_is_typed(tmp_path):
+def test_zones_are_drawn_in_an_arena_and_a_name_is_saved_as_it_is_typed(browser, tmp_path):
     write_video(video := tmp_path / "clip.mp4", [np.zeros((200, 300, 3), np.uint8)] * 3, 25)
     session = RegionSession(video, file := tmp_path / "rig.yaml")
-    with closing(session), opened(create_server(PAGE, session.handle_request)) as page:
+    with closing(session), opened_in(browser, create_server(PAGE, session.handle_request)) as page:
         pointer = Pointer(page, 300)
+        page.click("#arena")
         pointer.drag((10, 10), (150, 190))
         pointer.drag((150, 10), (290, 190))
         assert "make them zones" in page.inner_text("#border")
@@ -157,6 +162,7 @@ def test_zones_are_drawn_in_an_arena_and_a_name_is_saved_as_it_is_typed(tmp_path
 
         page.locator(".remove").nth(1).click()
         page.locator(".kind").select_option("arena")
+        page.click("#zone")
         page.click("#circle")
         pointer.drag((80, 100), (110, 100))
         page.locator(".width").nth(1).fill("12.5")
@@ -168,15 +174,156 @@ def test_zones_are_drawn_in_an_arena_and_a_name_is_saved_as_it_is_typed(tmp_path
     assert (zone.name, zone.values, zone.width_cm) == ("centre", (80, 100, 30), 12.5)
 
 
+@pytest.fixture(scope="module")
+def walk(tmp_path_factory):
+    """One animal, whose centre is at x = 30 + 4 t in frame t, at 25 frames per second."""
+    video = tmp_path_factory.mktemp("walk") / "clip.mp4"
+    poses = [[(44 + 4 * t, 100), (16 + 4 * t, 100)] for t in range(60)]
+    write_video(video, [draw(pose, (300, 200)) for pose in poses], 25)
+    return video
+
+
+@pytest.fixture
+def drawing(browser, walk, tmp_path):
+    """Open the page on `walk`; yield it, its pointer and a function that lists the saved shapes."""
+
+    @contextmanager
+    def open_page():
+        session = RegionSession(walk, tmp_path / "rig.yaml")
+
+        def saved():
+            page.evaluate("saving")
+            if not session.file.exists():
+                return {}
+            content = read_regions(session.file)
+            return {r.name: (r.animals, r.values) for r in (*content.regions, *content.zones)}
+
+        server = create_server(PAGE, session.handle_request)
+        with closing(session), opened_in(browser, server) as page:
+            yield page, Pointer(page, 300), saved
+
+    return open_page
+
+
+LEFT, RIGHT = (20, 40, 120, 160), (180, 40, 240, 160)
+
+
+@pytest.mark.slow
+def test_two_zones_without_an_arena_give_the_times_of_one_animal(drawing, walk, tmp_path):
+    with drawing() as (page, pointer, saved):
+        pointer.drag(LEFT[:2], LEFT[2:])
+        assert "First choose" in page.inner_text("#note")
+        assert saved() == {}
+        page.click("#zone")
+        for box in LEFT, RIGHT:
+            pointer.drag(box[:2], box[2:])
+        assert saved() == {"zone1": (0, LEFT), "zone2": (0, RIGHT)}
+    tracks = zoo.predict(make_model(), walk, regions=tmp_path / "rig.yaml")
+    assert tracks.xy.shape[1] == 1
+    seconds = pandas.DataFrame(tracks.measure_zones()).set_index("zone").seconds
+    assert seconds.to_dict() == pytest.approx({"anywhere": 2.4, "zone1": 23 / 25, "zone2": 15 / 25})
+
+
+@pytest.mark.slow
+def test_an_arena_becomes_a_zone(drawing):
+    with drawing() as (page, pointer, saved):
+        page.click("#arena")
+        for box in LEFT, RIGHT:
+            pointer.drag(box[:2], box[2:])
+        page.locator(".kind").first.select_option("zone")
+        assert saved() == {"zone1": (0, LEFT), "zone2": (0, RIGHT)}
+        assert "arena2 has become a zone too" in page.inner_text("#note")
+        page.keyboard.press("Control+z")
+        assert saved() == {"arena1": (1, LEFT), "arena2": (1, RIGHT)}
+
+        page.click("#zone")
+        pointer.drag((190, 50), (220, 80))  # so the second one is a true arena
+        before = saved()
+        page.locator(".kind").first.select_option("zone")
+        pointer.wait("make all regions zones")
+        assert saved() == before
+        page.locator(".kind").nth(1).select_option("zone")
+        assert [animals for animals, _ in saved().values()] == [0, 0, 0]
+
+
+@pytest.mark.slow
+def test_a_slip_of_the_mouse_leaves_no_shape(drawing):
+    with drawing() as (page, pointer, saved):
+        page.click("#zone")
+        for tool, end in ("rectangle", (54, 54)), ("rectangle", (150, 52)), ("circle", (53, 50)):
+            page.click(f"#{tool}")
+            pointer.drag((50, 50), end)
+            assert "too small" in page.inner_text("#note")
+        page.click("#polygon")
+        for corner in (20, 20), (100, 100), (180, 180), (20, 20):  # on one line
+            pointer.drag(corner)
+        assert "too small" in page.inner_text("#note")
+        page.click("#rectangle")
+        pointer.drag(LEFT[:2], LEFT[2:])
+        assert saved() == {"zone1": (0, LEFT)}
+
+        page.click("#move")
+        pointer.drag(LEFT[2:], (23, 43))
+        assert "zone1 stays as it was" in page.inner_text("#note")
+        pointer.to(70, 100)
+        page.mouse.down()
+        pointer.to(170, 100)
+        page.keyboard.press("Escape")
+        page.mouse.up()
+        page.fill(".name", "left")
+        assert saved() == {"left": (0, LEFT)}
+
+
+@pytest.mark.slow
+def test_a_double_click_closes_a_polygon_and_the_keys_undo(drawing):
+    with drawing() as (page, pointer, saved):
+        page.click("#zone")
+        page.click("#polygon")
+        for corner in (20, 20), (120, 20), (200, 90):
+            pointer.drag(corner)
+        assert "not saved until you close it" in page.inner_text("#status")
+        page.keyboard.press("Control+z")  # the last corner
+        page.mouse.dblclick(*pointer.locate(70, 90))
+        first = {"zone1": (0, (20, 20, 120, 20, 70, 90))}
+        assert saved() == first
+        for corner in (20, 120), (120, 120), (70, 190):
+            pointer.drag(corner)
+        page.mouse.dblclick(*pointer.locate(20, 120))  # which begins no further one
+        pointer.wait()
+        assert list(saved()) == ["zone1", "zone2"]
+        for expected in first, {}, {}:
+            page.keyboard.press("Control+z")
+            assert saved() == expected
+
+
+@pytest.mark.slow
+def test_a_stored_file_opens_unchanged_and_keeps_its_kinds(drawing, tmp_path):
+    (file := tmp_path / "rig.yaml").write_text(
+        text := "width: 300\nheight: 200\nregions:\n"
+        "- {name: zone1, animals: 2, rectangle: {left: 20, top: 40, right: 120, bottom: 160}}\n"
+        "- {name: dish, circle: {x: 220, y: 100, radius: 50.25}}\n"
+        "zones:\n- {name: food, width_cm: 2, polygon: [[30, 50], [38, 50], [38, 58], [30, 58]]}\n"
+    )
+    before = read_regions(file)
+    with drawing() as (page, pointer, saved):
+        assert file.read_text() == text
+        page.click("#zone")
+        pointer.drag((200, 90), (230, 120))
+        assert saved()["zone2"] == (0, (200, 90, 230, 120))
+    after = read_regions(file)
+    assert (after.regions, after.zones[:1]) == (before.regions, before.zones)
+
+
 @pytest.mark.exhaustive
-def test_the_guide_gives_the_true_time_in_the_centre_of_four_arenas(tmp_path, monkeypatch):
+def test_the_guide_gives_the_true_time_in_the_centre_of_four_arenas(browser, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("clips").mkdir()
     trunks = film_arenas("clips/one.mp4", 0, LENGTH)
     session = RegionSession("clips/one.mp4", "rig.yaml")
-    with closing(session), opened(create_server(PAGE, session.handle_request)) as page:
+    with closing(session), opened_in(browser, create_server(PAGE, session.handle_request)) as page:
         pointer = Pointer(page, 2 * SIDE)
-        for inset in 0, WALL + (SIDE - 2 * WALL) / 4:
+        for kind, inset in ("arena", 0), ("zone", WALL + (SIDE - 2 * WALL) / 4):
+            page.click(f"#{kind}")
             for corner in CORNERS[::-1]:
                 pointer.drag(corner + inset, corner + SIDE - inset)
         for row in range(4, 8):

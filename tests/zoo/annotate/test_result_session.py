@@ -161,8 +161,7 @@ def test_an_interrupted_save_is_completed_at_the_next_start(truth, monkeypatch):
     write_switched(truth, ["tidy"])
     with monkeypatch.context() as patch:
         patch.setattr(os, "replace", replace_all_but_tidy)
-        with pytest.raises(OSError, match="some files lack it"):
-            swap(ResultSession(TABLE))
+        assert swap(ResultSession(TABLE))["unwritten"] == "in use."
     ResultSession(TABLE)
     assert contents() == write_true(truth, ["tidy"])
 
