@@ -14,6 +14,7 @@ from tests.support.browser import drag, locate, opened_in
 from zoo.annotate.result_session import ResultSession
 from zoo.annotate.serving import PAGE
 from zoo.annotate.session import AnnotationSession
+from zoo.cli import main
 from zoo.cli.web_server import create_server
 from zoo.results.output_folder import OutputFolder
 from zoo.results.tracks import Tracks
@@ -35,6 +36,16 @@ def tracks(tmp_path_factory):
     xy = np.tile(pixels(SNOUT, TAIL), (LENGTH, 1, 1, 1)).astype(np.float32)
     scores, sizes = np.full((LENGTH, 1, 2), 0.9, np.float32), np.full((LENGTH, 2), SIDE)
     return Tracks(NAMES, [(0, 1)], FrameNames("clip", LENGTH), xy, scores, str(video), sizes, 20.0)
+
+
+@pytest.fixture(scope="module")
+def walk_set(tmp_path_factory):
+    """The set of the fixture `data`: whole frames are prepared much faster than crops."""
+    folder = tmp_path_factory.mktemp("set")
+    write_video(folder / "clip.mp4", np.full((LENGTH, 128, 128, 3), 90, np.uint8), 20)
+    args = ["prepare", "video", str(folder / "clip.mp4"), "--out", str(folder / "set")]
+    assert main([*args, "--workers", "0", "--set", "autocrop=false"]) == 0
+    return folder / "set"
 
 
 @pytest.fixture
@@ -187,7 +198,7 @@ def test_enter_places_only_where_the_keys_have_aimed(labelling):
         for point in SNOUT, TAIL:
             page.mouse.click(*locate(page, point))
         page.keyboard.press("ArrowUp")
-        for t in 0, 50, 0:  # the shown frame, one without points, and one with
+        for t in 0, 5, 0:  # the shown frame, one without points, and one with
             type_frame(page, t)
             page.keyboard.press("Enter")
             page.wait_for_function(f"t === {t} && !isLoading")
