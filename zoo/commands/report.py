@@ -1,7 +1,8 @@
-"""Write an HTML report on a model: scores, figures and advice.
+"""Write an HTML report on a model: scores, pictures and advice.
 
 The page is self-contained. It points out degenerate landmarks, and baselines
-that do as well as the model.
+that do as well as the model. The pictures are those of the run, or of a
+published model's card.
 """
 
 from zoo.cli.output import CommandResult, add_shared, notice

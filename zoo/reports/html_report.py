@@ -19,8 +19,16 @@ from zoo.formatting import format_number
 from zoo.models import locate as locate_module
 from zoo.models.runs import open_run
 from zoo.reports.html_pages import html_image, html_page, html_table
-
-Row = Mapping[str, Any]
+from zoo.reports.score_wording import (
+    BASELINES,
+    UNIT_NOTES,
+    Row,
+    describe_baseline,
+    describe_meaning,
+    describe_unit,
+    describe_value,
+    name_scores,
+)
 
 # failure counts of metrics/health -> advice
 HEALTH_ADVICE = {
@@ -51,53 +59,11 @@ PANEL = (
     "Each row is one example of the last checked iteration, and each column an input or an "
     "intermediate output, as its title says.",
 )
-MEANINGS = {  # of the metrics; any other is described by the definition in its row
-    "inconsistency": "How much a landmark's offset from the labelled keypoints varies between "
-    "individuals.",
-    "containment": "How much of each landmark's heatmap lies on the subject.",
-    "embedding_distance": "How far a redrawn frame is from the true one, for a network that "
-    "recognises individuals.",
-    "equivariance_error": "How badly the landmarks follow when the image is rotated, scaled or "
-    "shifted.",
-    "fvd": "How unlike true videos the predicted ones are, for a network that recognises actions.",
-    "useless_landmarks": "The share of useless landmarks: those that hardly move, lie on "
-    "another one, or lie on the background.",
-    "jitter": "How much the landmarks shake from frame to frame. Those that never move do not "
-    "shake, so a baseline may win here.",
-    "keypoint_distance": "The distance between the keypoints that another model finds in a redrawn "
-    "frame and in the true one.",
-    "keypoint_error": "The mean distance of the model's own points from the labelled keypoints, "
-    "compared directly.",
-    "l1": "The mean difference between the colours of a drawn frame and of the true one.",
-    "lpips": "How different a drawn frame and the true one look to a network.",
-    "mask_iou": "The overlap of the model's mask with the true one.",
-    "motion_error": "How far the movement of the points is from that of the labelled keypoints.",
-    "moving_region_error": "The error of a redrawn frame in the places where something has moved.",
-    "pck": "The share of the labelled keypoints that are found near enough.",
-    "psnr": "How close the colours of a drawn frame are to those of the true one.",
-    "regression_accuracy": "The share of the labelled keypoints that are found near enough, after "
-    "a linear map from the landmarks to them was fitted on other frames.",
-    "regression_error": "The mean distance from the labelled keypoints, after a linear map from "
-    "the landmarks to them was fitted on other frames.",
-    "ssim": "How alike a drawn frame and the true one are in their local structure.",
-    "state_error": "The mean distance of the forecast landmarks from the true ones.",
-}
-BASELINES = {
-    "constant_velocity": "each point keeps its last speed",
-    "copy_last": "the last given frame, repeated",
-    "copy_source": "the source picture, unchanged",
-    "mean_mask": "always the mean mask",
-    "nearest_frame": "the labels of the most similar frame",
-    "predict_mean": "always the mean pose",
-    "ridge_blob": "a linear fit to the outline of what moves",
-    "ridge_pixels": "a linear fit to the pixels",
-    "start": "this model before its training",
-    "still_landmarks": "landmarks that ignore the image",
-    "tracking": "the nearest labels, moved by optical flow",
-    "uniform_map": "heatmaps that are the same everywhere",
-    "untrained": "this network with random weights",
-    "wrong_condition": "a forecast for another class",
-}
+CARD = (
+    "From the model's card",
+    "Its author has chosen this picture. Dots are landmarks, and they stand on a blank ground if "
+    "the frames may not be published.",
+)
 DIRECTIONS = {True: "Higher is better.", False: "Lower is better.", None: ""}
 
 
@@ -137,7 +103,8 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
         summary = _describe_training(package.config["training"])
         is_named = package.config["keypoints"]["semantics"] == "annotated"
         scores = [row for row in package.evaluation["results"] if row["origin"] == "ours"]
-        images = {}  # a package does not record what the pictures of its card show
+        pictures = (name for name in package.manifest["files"] if name.startswith("assets/"))
+        images = {package.root / name: CARD for name in pictures}
     path = Path(out) if out is not None else folder / "report.html"
     check_output(path, REPORT, [ref])
     try:
@@ -149,12 +116,12 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
     if findings:
         items = "".join(f"<li>{html.escape(line)}</li>" for line in findings)
         page.append(f"<h2>Findings</h2><ul>{items}</ul>")
-    for name, rows in {"Scores": scores, "Label-free scores": label_free}.items():
-        if rows:
-            page += [f"<h2>{name}</h2>", *map(describe_score, rows)]
     for image, (heading, explanation) in images.items():
         if image.is_file():
             page += [f"<h2>{heading}</h2><p>{explanation}</p>", html_image(image, heading)]
+    for name, rows in {"Scores": scores, "Label-free scores": label_free}.items():
+        if rows:
+            page += [f"<h2>{name}</h2>", *map(describe_score, rows, name_scores(rows))]
     page += ["<h2>Usage</h2>", f"<pre>{html.escape(predict_command(ref))}</pre>"]
     with claim_file(path):
         # undecodable bytes of file names are escaped
@@ -172,8 +139,8 @@ def diagnose(
         label_free: rows of ``score_without_labels``.
         is_named: whether the points were labelled, and so may rest or lie on each other.
     """
-    for row in scores:
-        yield from (f"{row['protocol']}: {line}." for line in describe_lack_of_gain(row))
+    for row, name in zip(scores, name_scores(scores)):
+        yield from (f"For the {name}, {line}." for line in describe_lack_of_gain(row))
         sign = 1 if row["higher_is_better"] else -1
         baselines = {
             k: v
@@ -184,13 +151,15 @@ def diagnose(
             continue
         ridge_value = row.get("extra", {}).get(RIDGE_KEY, row["value"])
         value = max(row["value"], ridge_value, key=lambda v: sign * v)
-        best = max(baselines, key=lambda name: sign * baselines[name])
-        model_text = f"{row['protocol']}: {format_number(value)} {row['unit']}"
-        baseline_text = f"{best.replace('_', ' ')} ({format_number(baselines[best])})"
+        best = max(baselines, key=lambda baseline: sign * baselines[baseline])
+        fit = "" if value == row["value"] else " with ridge regression"
+        model_text = f"The {name}{fit} is {describe_value(row, value)}"
+        method = BASELINES.get(best, best.replace("_", " "))
+        baseline_text = f"the {format_number(baselines[best])} of the best baseline ({method})"
         if sign * value > sign * baselines[best]:
-            yield f"{model_text}, better than {baseline_text}, the best baseline."
+            yield f"{model_text}, which is better than {baseline_text}."
         else:
-            yield f"{model_text}, no better than {baseline_text}. Do not rely on it."
+            yield f"{model_text}, which is no better than {baseline_text}. Do not rely on it."
     by_protocol = {row["protocol"]: row for row in label_free}
     extra = {} if is_named else by_protocol.get("health", {}).get("extra", {})
     for failure, advice in HEALTH_ADVICE.items():
@@ -230,22 +199,17 @@ def _describe_training(cfg: Mapping[str, Any]) -> str:
     )
 
 
-def describe_meaning(row: Mapping[str, Any]) -> str:
-    """Return a sentence on what the score in a row of metrics.json measures; it may be empty."""
-    metric = row["metric"].partition("-")[0]  # what follows names a variant: lpips-alex-v0.1
-    return MEANINGS.get(metric) or str(row.get("definition", ""))
-
-
-def describe_score(row: Mapping[str, Any]) -> str:
+def describe_score(row: Row, name: str) -> str:
     """Return the HTML of a row of metrics.json or evaluation.json, with its baselines below it."""
-    sentences = [describe_meaning(row), DIRECTIONS[row["higher_is_better"]]]
+    sentences = [describe_meaning(row), UNIT_NOTES.get(row["unit"])]
+    sentences.append(DIRECTIONS[row["higher_is_better"]])
     if (interval := row.get("interval")) and None not in interval:
         low, high = map(format_number, interval)
         sentences.append(f"The 95 % interval of this model's score is {low} to {high}.")
-    table = [["method", row["unit"] or "score"], ["this model", format_number(row["value"])]]
-    for name, value in row["baselines"].items():
+    table = [["method", describe_unit(row) or "score"], ["this model", format_number(row["value"])]]
+    for baseline, value in row["baselines"].items():
         if value is not None:
-            label = name.replace("_", " ") + (f": {BASELINES[name]}" if name in BASELINES else "")
-            table.append([label, format_number(value)])
+            table.append([describe_baseline(baseline), format_number(value)])
+    heading = html.escape(name[0].upper() + name[1:])
     text = html.escape(" ".join(filter(None, sentences)))
-    return f"<h3>{html.escape(row['protocol'])}</h3><p>{text}</p>{html_table(table)}"
+    return f"<h3>{heading}</h3><p>{text}</p>{html_table(table)}"

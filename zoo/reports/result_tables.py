@@ -17,8 +17,8 @@ from registry.io.folders import replace_outputs
 from zoo.catalog.overview import describe_best_baseline
 from zoo.formatting import format_mean_and_range, format_number, to_json
 from zoo.reports.html_pages import Table, write_tables
-from zoo.reports.html_report import describe_meaning
 from zoo.reports.paired_differences import EXPLANATION, difference_table
+from zoo.reports.score_wording import describe_meaning
 from zoo.reports.trained_table import lay_out_table
 
 Result = Mapping[str, Any]

@@ -11,6 +11,7 @@ from PIL import Image
 
 from components.data.media.images import image_size
 from tests.support.browser import PHONE, opened
+from tests.support.paths import ROOT
 from tests.support.runs import THREE_POINTS, write_config
 from zoo.cli import main
 from zoo.cli.web_server import create_server
@@ -21,6 +22,7 @@ from zoo.reports.html_report import diagnose, report
 def row(protocol, value, baselines=None, **extra):
     return {
         "protocol": protocol, "value": value, "unit": "%", "higher_is_better": False,
+        "metric": "keypoint_error",
         "baselines": baselines or {}, "extra": extra, "interval": [value, value],
     }  # fmt: skip
 
@@ -35,9 +37,16 @@ def test_a_simple_method_that_does_as_well_is_named():
         ],
         [],
     )
-    assert better == "a: 3 %, better than ridge on pixels (4), the best baseline."
-    assert worse == "b: 5 %, no better than ridge on pixels (4). Do not rely on it."
-    assert ridged.startswith("c: 2 %, better than ridge on pixels (4)")
+    baseline = "the 4 of the best baseline (ridge on pixels)"
+    assert better == f"The mean keypoint error 'a' is 3 %, which is better than {baseline}."
+    assert worse.endswith(f"'b' is 5 %, which is no better than {baseline}. Do not rely on it.")
+    assert "'c' with ridge regression is 2 %, which is better than" in ridged
+
+
+def test_a_score_of_a_plugin_keeps_its_name_and_unit():
+    own = row("tail_angle", 3.0, {"flat": 4.0}) | {"metric": "angle", "unit": "degrees"}
+    [finding] = diagnose([own], [])
+    assert finding.startswith("The score 'tail angle' is 3 degrees, which is better than the 4 ")
 
 
 def test_useless_landmarks_are_reported():
@@ -65,7 +74,7 @@ def test_the_page_of_a_run_and_of_an_entry(tmp_path, monkeypatch, capsys):
     assert main(["report", "keypointgan-puppets", "--out", "entry.html"]) == 0
     for file, title, num_images in (
         (tmp_path / "run<1>" / "report.html", "run&lt;1&gt;", 4),
-        (tmp_path / "entry.html", "keypointgan-puppets", 0),
+        (tmp_path / "entry.html", "keypointgan-puppets", 1),
     ):
         text = file.read_text()
         assert f"<h1>{title}</h1>" in text
@@ -77,12 +86,25 @@ def test_the_page_of_a_run_and_of_an_entry(tmp_path, monkeypatch, capsys):
 
 
 @pytest.mark.slow
-def test_a_phone_shows_each_score_with_its_meaning_and_its_baselines(tmp_path, monkeypatch):
+def test_a_phone_shows_a_picture_and_each_score_in_plain_words(tmp_path, monkeypatch):
     monkeypatch.setattr("zoo.evaluation.label_free_scores.MAX_FRAMES", 6)
     file, _ = report("keypointgan-puppets", tmp_path / "report.html")
     with opened(create_server(file, lambda *_: None)) as page:
         page.set_viewport_size({"width": PHONE, "height": 700})
-        for name, meaning in {"direct": "labelled keypoints", "health": "useless"}.items():
+        finding = page.inner_text("li >> nth=0")
+        assert finding.startswith("The mean keypoint error is 2.779 % of the image's side, ")
+        assert "_" not in "".join(page.locator("h3, li, td, th").all_inner_texts())
+        width, box = page.eval_on_selector(
+            "img", "image => [image.naturalWidth, image.getBoundingClientRect().toJSON()]"
+        )
+        assert width == image_size(ROOT / "zoo/bundled/keypointgan-puppets/assets/preview.png")[0]
+        assert box["right"] <= PHONE
+        meanings = {
+            "Mean keypoint error": "labelled keypoints",
+            "Share of useless landmarks": "hardly move",
+            "Colour error in moving regions": "something has moved",
+        }
+        for name, meaning in meanings.items():
             text = page.inner_text(f"h3:text-is('{name}') + p")
             assert meaning in text
             assert "Lower is better." in text
