@@ -124,6 +124,8 @@ def collect_findings() -> Iterator[list[Finding]]:
     findings: list[Finding] = []
     with _collected.set(findings):
         yield findings
+    if (outer := _collected.get()) is not None:  # an enclosing block has shown them too
+        outer += findings
 
 
 def show(finding: Finding) -> None:

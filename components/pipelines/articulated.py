@@ -234,7 +234,8 @@ class Articulated(RenderingPipeline):
 
         ``source_pose`` is what `find_subject` has found in these pictures, at any size. A fourth
         channel is the opacity of pictures on white, and gives the outputs' ``extra`` a
-        ``render_opacity`` and a ``background_opacity``.
+        ``render_opacity`` and a ``background_opacity``. Its ``findings`` are all limits that these
+        poses meet, also those that it has warned of before.
 
         Shapes:
             (B, 3 or 4, H, W) -> function from Landmarks of B poses, or any number if B = 1, to
@@ -254,7 +255,7 @@ class Articulated(RenderingPipeline):
                 if finding.code not in told:
                     told.add(finding.code)
                     warn(finding, stacklevel=2)
-            return outputs
+            return replace(outputs, extra={**outputs.extra, "findings": tuple(findings)})
 
         return draw
 

@@ -68,6 +68,7 @@ def run(
     if layer != "render" and out is None:
         raise UsageError("--layer needs --out. The page has its own choice of layers.")
     notice("importing torch ...", passing=True)
+    from registry.findings import collect_findings
     from registry.limits import MAX_EDITED_FRAMES
     from registry.runtime.device import use_device
     from zoo.cli.web_server import create_server, run_server
@@ -76,11 +77,12 @@ def run(
     from zoo.rendering.edit_pose import Editor
 
     if out is None:
-        with use_device(device):
+        with use_device(device), collect_findings() as findings:
             editor = Editor(ref, inputs, **framing)
         if len(editor.frames) == MAX_EDITED_FRAMES:
             notice(f"the page shows only the first {MAX_EDITED_FRAMES} frames.")
-        server = create_server(PAGE, EditPage(editor).handle_request, port)
+        warnings = [finding for finding in findings if finding.severity == "warning"]
+        server = create_server(PAGE, EditPage(editor, warnings).handle_request, port)
         run_server(server, browser=not no_browser)
         return CommandResult({"frames": len(editor.frames)}, [])
     moves: dict[Any, Sequence[float]] = {

@@ -1,6 +1,5 @@
 """Draw one picture again: with moved landmarks, or as its layers."""
 
-import re
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from pathlib import Path
@@ -18,6 +17,7 @@ from zoo.models.model import Model
 from zoo.rendering.clip_files import list_paths
 from zoo.rendering.edit_pose import Editor
 from zoo.rendering.factorization import draw_row
+from zoo.rendering.landmark_groups import select_landmarks
 from zoo.rendering.render import Render
 
 
@@ -106,31 +106,13 @@ def _move_landmarks(editor: Editor, moves: Mapping[Any, Sequence[float]]) -> Arr
     pixels = to_pixels(editor.landmarks(0).xy[0].float().cpu().numpy(), editor.affines[0])
     names = list(editor.model.keypoints["names"])
     for landmark, offset in moves.items():
-        indices = _select_landmarks(landmark, names, editor.model.keypoints.get("groups", {}))
+        indices = select_landmarks(landmark, editor.model.keypoints)
         if not (shown := [index for index in indices if editor.find_shown(0)[index]]):
             name = landmark if isinstance(landmark, str) else names[landmark]
             raise ValueError(
-                f"--move: '{editor.origins[0][0]}' does not show {name}. Move another one."
+                f"--move: {editor.describe(0)} does not show {name}. Move another one."
             )
         if np.shape(offset) != (2,):
             raise ValueError(f"--move: {landmark} needs two numbers, x and y, not {offset!r}.")
         pixels[shown] += offset
     return pixels
-
-
-def _select_landmarks(
-    landmark: int | str, names: Sequence[str], groups: Mapping[str, Sequence[int]]
-) -> list[int]:
-    """Return the indices that a number, a name, a group or the first words of names mean."""
-    if not isinstance(landmark, str):
-        if not 0 <= landmark < len(names):
-            raise ValueError(f"--move: landmarks are 0 to {len(names) - 1}, not {landmark}.")
-        return [landmark]
-    if landmark in names:
-        return [names.index(landmark)]
-    if landmark in groups:
-        return list(groups[landmark])
-    if indices := [index for index, name in enumerate(names) if name.startswith(f"{landmark}_")]:
-        return indices
-    stems = ", ".join(dict.fromkeys(re.sub(r"_\d+$", "", name) for name in (*names, *groups)))
-    raise ValueError(f"--move: no landmark is called '{landmark}'. Give one of {stems}.")

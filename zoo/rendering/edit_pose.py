@@ -118,9 +118,18 @@ class Editor:
         region = self.canvas(number).region
         if not self._finds_subject:
             return find_poses(self._renders, self._drawing.to_tensor([region]))
+        return self._drawing.find_subject(region, self.describe(number))
+
+    def find_file(self, number: int) -> tuple[Path, int]:
+        """Return the file that holds a frame, which may be in a folder, and its number there."""
         path, position = self.origins[number]
-        where = f"frame {position} of '{path}'" if position else f"'{path}'"
-        return self._drawing.find_subject(region, where)
+        images = self._clips[path].images
+        return (images[position], 0) if images else (path, position)
+
+    def describe(self, number: int) -> str:
+        """Return what messages call a frame."""
+        file, position = self.find_file(number)
+        return f"frame {position} of '{file}'" if position else f"'{file}'"
 
     @torch.no_grad()
     def make_renderer(

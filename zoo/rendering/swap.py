@@ -134,7 +134,7 @@ def _draw_pair(editor: Editor, appearance: int, pose: int) -> Image:
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always", KeypointZooWarning)
         image = editor.draw(pose, appearance=appearance)
-    pair = f"'{editor.origins[appearance][0]}' in the pose of '{editor.origins[pose][0]}'"
+    pair = f"{editor.describe(appearance)} in the pose of {editor.describe(pose)}"
     for each in caught:
         if isinstance(each.message, KeypointZooWarning):
             finding = with_origin(each.message.args[0], pair, "drawing")
