@@ -61,8 +61,8 @@ PANEL = (
 )
 CARD = (
     "From the model's card",
-    "Its author has chosen this picture. Dots are landmarks, and they stand on a blank ground if "
-    "the frames may not be published.",
+    "Unless its author has given another picture, this shows the model on test frames, which are "
+    f"left blank if they may not be published. {POSES}",
 )
 DIRECTIONS = {True: "Higher is better.", False: "Lower is better.", None: ""}
 
