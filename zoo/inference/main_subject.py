@@ -32,7 +32,7 @@ def find_main_points(model: Model, pictures: Tensor, look: Callable[[Tensor], Te
     pictures = at_least_float32(pictures)
     found = np.full((len(pictures), model.keypoints["count"], 2), np.nan, np.float32)
     for row, picture in enumerate(pictures):  # one by one, since they are no clip
-        if (xy := predict(model, picture.detach().clamp(0, 1)).xy).size:
+        if (xy := predict(model, picture.detach()).xy).size:
             found[row] = xy[0, 0]
     size = pictures.new_tensor(pictures.shape[:-3:-1])
     points = (2 * pictures.new_tensor(found) + 1) / size - 1

@@ -1,14 +1,21 @@
-"""Let the drawing methods of a loaded model take the pictures that ``zoo.predict`` takes."""
+"""Let a loaded model and its drawing methods take the pictures that ``zoo.predict`` takes."""
 
+from collections.abc import Iterator
 from typing import Any
 
 import numpy as np
 import torch
 from torch import Tensor
 
-from components.data.media.image_stack import ImageStack, is_path
+from components.data.media.float_range import check_float_range
+from components.data.media.image_stack import (
+    ImageStack,
+    is_path,
+    list_given_images,
+    move_channels_last,
+)
+from components.ops.backend.tracing import is_traced
 
-MAX_FLOAT = 2.0  # a picture in [0, 1] may overshoot, but not as far as one in [0, 255] goes
 # A method -> the number of axes of each of its first arguments, which are pictures.
 PICTURE_AXES = {
     **dict.fromkeys(("find_subject", "compose", "edit", "animate", "renderer"), (4,)),
@@ -26,10 +33,10 @@ def to_floats(model: Any, images: Any, num_axes: int) -> Tensor:
     at the size of its pictures.
 
     Raises:
-        TypeError, ValueError: they are no pictures, or floats from 0 to 255.
+        TypeError, ValueError: they are no pictures, or floats beyond [0, 1].
     """
     if isinstance(images, Tensor) and images.dtype != torch.uint8:
-        refuse_floats_of_bytes(images)
+        _check_values(images)
         return images
     if not isinstance(images, Tensor):
         images = _stack(model, images, num_axes)
@@ -38,14 +45,50 @@ def to_floats(model: Any, images: Any, num_axes: int) -> Tensor:
     return floats
 
 
-def refuse_floats_of_bytes(images: Tensor) -> None:
-    """Raise ValueError if floats run up to 255; a graph that is traced has no values to check."""
-    is_traced = torch.compiler.is_compiling() or torch.jit.is_tracing()  # type: ignore[attr-defined,no-untyped-call]
-    if is_traced or images.is_meta or not images.numel():
+def iter_batches(model: Any, images: Any) -> Iterator[Tensor]:
+    """Yield the pictures that ``zoo.predict`` sees in a source, as floats (B, 3, H, W) in [0, 1].
+
+    A batch of that shape stays one, and anything else comes picture by picture, each at its own
+    size. Tensors keep their gradients.
+
+    Raises:
+        TypeError, ValueError, OSError: ``zoo.predict`` refuses the source.
+    """
+    if isinstance(images, Tensor) and model.preprocess is None:  # a user's own kind of input
+        yield to_floats(model, images, 4)
         return
-    values = torch.func.debug_unwrap(images).detach()  # those of the whole batch, under vmap
-    if (high := float(values.amax())) > MAX_FLOAT and float(values.amin()) >= 0:
-        raise ValueError(f"images must be floats in [0, 1], not up to {high:.3g}. Divide by 255.")
+    if _is_batch(images):
+        floats = to_floats(model, images, 4).expand(-1, 3, -1, -1)
+        yield _with_gradient(floats.clamp(0, 1), floats)
+        return
+    items = [images] if is_path(images) else list_given_images(images)
+    stack = ImageStack(items)
+    background = model.preprocess and model.preprocess.background_colour
+    for t, item in enumerate(items):
+        picture = to_floats(model, torch.from_numpy(stack.read(t, background)), 3)
+        if isinstance(item, Tensor) and item.requires_grad:
+            colours = torch.atleast_3d(move_channels_last(item))[..., :3]
+            picture = _with_gradient(picture, colours.to(picture))
+        yield picture.movedim(-1, 0)[None]
+
+
+def _is_batch(images: Any) -> bool:
+    """Return whether it is a tensor (B, 3 or 1, H, W) of floats or uint8, and not empty."""
+    if not isinstance(images, Tensor) or images.ndim != 4 or images.shape[1] not in (1, 3):
+        return False
+    return images.numel() > 0 and (images.is_floating_point() or images.dtype == torch.uint8)
+
+
+def _with_gradient(values: Tensor, source: Tensor) -> Tensor:
+    """Return values with the gradient of their source, which clipping and rounding would lose."""
+    return values.detach() + (source - source.detach())
+
+
+def _check_values(images: Tensor) -> None:
+    """Refuse the floats that ``zoo.predict`` does; a graph that is traced has none to check."""
+    if not is_traced() and not images.is_meta and images.numel():
+        # under vmap, those of the whole batch
+        check_float_range(torch.func.debug_unwrap(images).detach())
 
 
 def _stack(model: Any, images: Any, num_axes: int) -> Tensor:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pkgutil
 from annotationlib import Format, get_annotations
-from functools import cache, partial
+from functools import cache
 from pathlib import Path
 from types import new_class
 from typing import TYPE_CHECKING, Any, ClassVar, SupportsIndex, cast
@@ -14,11 +14,7 @@ import torch
 from PIL.Image import Image
 from torch import Tensor, nn
 
-from components.base_pipeline import predict_with_grad
-from components.data.media.image_stack import ImageStack
-from components.pipelines.student import Student
-from components.rendering.methods import finds_subject
-from registry.contract import Batch, Outputs, need
+from registry.contract import Batch, Outputs
 from registry.data.loader import evenly_spaced
 from registry.data.out_of_distribution import (
     MAX_UNUSUAL_FRACTION,
@@ -32,7 +28,7 @@ from registry.protocols import TopDownModel, with_defaults
 from registry.typecheck import is_shipped
 from zoo.catalog.abilities import METHODS, advise_models
 from zoo.catalog.entry import Entry
-from zoo.models.given_images import to_floats
+from zoo.models.find_points import find_points
 from zoo.models.inference_methods import (
     autocast_to_weights,
     keep_modes,
@@ -46,7 +42,7 @@ if TYPE_CHECKING:
     from zoo.hub.upload import PushResult
 
 MAX_CROP_ASPECT = 1.2  # of the longer side of a crop to its shorter one
-IMAGE_TYPES = (Tensor, PreprocessedImages, np.ndarray, Image, str, Path, bytes, list)
+IMAGE_TYPES = (Tensor, PreprocessedImages, np.ndarray, Image, str, Path, bytes, list, tuple)
 
 
 class Model(nn.Module):
@@ -128,10 +124,11 @@ class Model(nn.Module):
     def forward(self, batch: Tensor | Batch | None = None, *args: Any, **kwargs: Any) -> Any:
         """Return the points of images, with gradients; or the training outputs of a ``Batch``.
 
-        Like any module, it computes in the mode that it is in. In evaluation mode, a model that
-        looks for its subject gives the points of the main one, as :func:`zoo.predict` finds them,
+        Like any module, it computes in the mode that it is in. In evaluation mode, it gives the
+        points that :func:`zoo.predict` finds: those of the main subject if the model looks for it,
         and NaN if there is none. An image of the model's own size counts as a crop of the subject,
-        and gets the points of :meth:`predict`. Otherwise, images are stretched to that size.
+        and gets the points of :meth:`predict`. In training mode, every image is stretched to that
+        size. An exported graph cannot search, so it takes every image for a crop.
 
         The images may also be uint8, or one or more pictures as :func:`zoo.predict` takes them.
 
@@ -140,7 +137,7 @@ class Model(nn.Module):
 
         Raises:
             TypeError: the model finds no landmarks in images.
-            ValueError: the images have another shape, or are floats from 0 to 255.
+            ValueError: :func:`zoo.predict` refuses the images, such as floats from 0 to 255.
             RuntimeError: the images need a gradient, and the model's points have none.
         """
         with autocast_to_weights(self):
@@ -153,7 +150,7 @@ class Model(nn.Module):
                     return self._call_pipeline_forward(batch, *args, **kwargs)
                 except self._refusals_of_images:
                     pass
-            return _find_points(self, batch, *args, **kwargs)
+            return find_points(self, batch, *args, **kwargs)
 
     def _call_pipeline_forward(self, *args: Any, **kwargs: Any) -> Any:
         if not self.training:
@@ -248,55 +245,6 @@ class Model(nn.Module):
     def __reduce_ex__(self, protocol: SupportsIndex) -> tuple[Any, ...]:
         # pickle cannot look up a generated class by its name, but it can look up the pipeline's
         return _empty_model, (self.pipeline_class,), self.__getstate__()  # type: ignore[no-untyped-call]
-
-
-def _find_points(model: Model, images: Any) -> Tensor:
-    """Return the points (B, K, 2) of images; see :meth:`Model.forward`."""
-    name = model.entry.name
-    if not model.keypoints["count"] or not hasattr(model.pipeline_class, "predict"):
-        raise TypeError(f"'{name}' finds no landmarks in images. Call it with a Batch.")
-    if isinstance(images, PreprocessedImages):
-        return _run_network(model, images.images)
-    is_single = isinstance(images, (str, Path))
-    stack = None if isinstance(images, Tensor) else ImageStack([images] if is_single else images)
-    if stack is not None:  # each may have its own size
-        background = model.preprocess.background_colour if model.preprocess else None
-        arrays = (stack.read(t, background) for t in range(len(stack)))
-        pictures = (torch.from_numpy(array).movedim(-1, 0)[None] for array in arrays)
-        return torch.cat([_find_points(model, picture) for picture in pictures])
-    images = to_floats(model, images, 4)
-    if _needs_search(model, images):
-        search = pkgutil.resolve_name(
-            "zoo.inference.main_subject:find_main_points"
-        )  # builds on this
-        points: Tensor = search(model, images, partial(_run_network, model))
-        return points
-    return _run_network(model, images)
-
-
-def _needs_search(model: Model, images: Tensor) -> bool:
-    """Return whether these are whole pictures, in which the model would look for its subject."""
-    if model.training or model.preprocess is None or torch.compiler.is_compiling():
-        return False
-    is_whole = images.ndim == 4 and images.shape[2:] != as_pair(model.preprocess.image_size)
-    looks = model.takes_crops or finds_subject(model) or isinstance(model, Student)
-    return is_whole and looks and images.is_floating_point()
-
-
-def _run_network(model: Model, images: Tensor) -> Tensor:
-    """Return the points (B, K, 2) of images, which are stretched to the model's size."""
-    name = model.entry.name
-    if model.preprocess is not None:
-        images = model.preprocess.to_batch(images, check_range=False)
-    parameter = next(model.parameters(), images)  # the replicas of DataParallel list none
-    outputs = predict_with_grad(model, images.to(parameter.dtype))
-    xy: Tensor = need(outputs, "landmarks").xy
-    if torch.is_grad_enabled() and images.requires_grad and not xy.requires_grad:
-        raise RuntimeError(
-            f"the points of '{name}' have no gradient, since its predict detaches them or picks "
-            "them by a search. Detach the images, or try model.find_landmarks(images)."
-        )
-    return xy
 
 
 def _list_refusals_of_images(pipeline_class: Any) -> tuple[type[Exception], ...]:

@@ -11,13 +11,14 @@ import torch
 from numpy.typing import NDArray
 from PIL import Image, ImageOps
 from torch import Tensor
-from torch.nn.functional import interpolate
 
+from components.data.media.float_range import check_float_range
 from components.data.media.grayscale import expand_gray
-from components.data.media.image_stack import RANGE_TOLERANCE, decode_bytes
+from components.data.media.image_stack import decode_bytes
 from components.data.media.resize import Crop, check_crop, fit_image, source_window, to_pixels
 from components.data.media.transparency import Colour, blend, read_on, to_rgba
 from components.data.tracking.subjects.selection import add_learned, names_class
+from components.ops.image.rescale import interpolate, shrink
 from registry.contract import summarize_fields
 from registry.findings import Finding
 from registry.framing import CROP_SIZE_KEY, GEOMETRY_KEYS, SUBJECT_KEY, Framing, summarize
@@ -230,7 +231,9 @@ class Preprocess:
             return images
         if not torch.compiler.is_compiling():
             self._check_stretch((images.shape[3], images.shape[2]))
-        return interpolate(images.float(), size, mode="bilinear", antialias=True)
+        # as `fit_image` does: an axis is averaged if it shrinks, and otherwise interpolated
+        reduced = min(images.shape[2], size[0]), min(images.shape[3], size[1])
+        return interpolate(shrink(images.float(), reduced), size)
 
     def _check_stretch(self, size: tuple[int, int]) -> None:
         """Warn if a tensor of this (width, height) shows other pixels than an image would."""
@@ -272,20 +275,10 @@ def _check_batch(
         advice = "Use model.preprocess for images of any size."
     elif not images.numel():
         advice = "The batch is empty."
-    elif not check_range:
-        return
     else:
-        # not aminmax, which copies a channels-last batch and takes ten times as long
-        low, high = images.detach().amin().item(), images.detach().amax().item()
-        if low >= -RANGE_TOLERANCE and high <= 1 + RANGE_TOLERANCE:
-            return
-        actual += f" from {low:.3g} to {high:.3g}"
-        if high > 2 and low >= 0:
-            advice = "Divide by 255."
-        elif -1 - RANGE_TOLERANCE <= low < 0 and high <= 1 + RANGE_TOLERANCE:
-            advice = "Convert [-1, 1] to [0, 1]: (images + 1) / 2."
-        else:
-            advice = "Undo the normalisation (mean and std), and remove NaN, if any."
+        if check_range:
+            check_float_range(images.detach())
+        return
     raise ValueError(f"predict takes {expected} as a tensor, not {actual}. {advice}")
 
 

@@ -13,6 +13,7 @@ from PIL import Image, ImageOps
 
 from components.data.media.bit_depth import estimate_white_level, sample_indices, to_uint8
 from components.data.media.files import check_exists, is_single_image
+from components.data.media.float_range import check_float_range
 from components.data.media.images import PILLOW_ERRORS, Pixels, read_frame
 from components.data.media.limits import MAX_IMAGE_PIXELS, check_pixel_count
 from components.data.media.transparency import Colour, blend, read_on, to_rgba
@@ -20,7 +21,6 @@ from registry.type_aliases import Array
 
 CHANNELS = (1, 3, 4)  # gray, RGB and RGBA
 ACCEPTED = "a path, a NumPy array, a tensor, a PIL image, a file's bytes, or a list of images"
-RANGE_TOLERANCE = 0.1  # how far floats may exceed [0, 1]: decoders and resizing overshoot
 
 
 class ImageStack:
@@ -144,6 +144,12 @@ def _scale_alpha(alpha: Array) -> NDArray[np.uint8]:
     return np.rint(255 * np.clip(alpha / opaque, 0, 1)).astype(np.uint8)
 
 
+def move_channels_last(tensor: Any) -> Any:
+    """Return the tensor of one image as (H, W, C) if it is (C, H, W), and any other as it is."""
+    are_first = tensor.ndim == 3 and len(tensor) in CHANNELS and tensor.shape[2] != 3
+    return tensor.movedim(0, -1) if are_first else tensor
+
+
 def _to_array(image: Any, t: int) -> Array:
     """Return image ``t`` as (H, W, C) with 1, 3 or 4 channels, and its own type of numbers."""
     if isinstance(image, Image.Image):
@@ -151,9 +157,7 @@ def _to_array(image: Any, t: int) -> Array:
         is_deep = image.mode.startswith(("I", "F"))  # converting would clip it to 8 bits
         image = image if is_deep else image.convert("RGB")
     elif _is_tensor(image):
-        image = image.detach().cpu()
-        if image.ndim == 3 and len(image) in CHANNELS and image.shape[2] != 3:
-            image = image.movedim(0, -1)
+        image = move_channels_last(image.detach().cpu())
         image = image.float() if image.is_floating_point() else image
     array = np.asarray(image)
     pixels = array[..., None] if array.ndim == 2 else array
@@ -177,10 +181,5 @@ def _to_array(image: Any, t: int) -> Array:
 
 def _scale_floats(image: Array, t: int) -> Array:
     """Convert image ``t`` from [0, 1] to uint8."""
-    low, high = float(image.min()), float(image.max())
-    if low >= -RANGE_TOLERANCE and high <= 1 + RANGE_TOLERANCE:
-        return np.asarray(np.rint(255 * image.astype(np.float32).clip(0, 1)), np.uint8)
-    advice = "Divide by 255." if low >= 0 else "Undo its normalisation, and remove NaN, if any."
-    raise ValueError(
-        f"image {t} must have floats in [0, 1], not from {low:.3g} to {high:.3g}. {advice}"
-    )
+    check_float_range(image, f"image {t}")
+    return np.asarray(np.rint(255 * image.astype(np.float32).clip(0, 1)), np.uint8)

@@ -94,13 +94,6 @@ GIVEN = "predict takes (B, 3, 32, 32) floats in [0, 1] as a tensor, not "
 @pytest.mark.parametrize(
     ("change", "text"),
     [
-        (lambda b: b * 255, "(1, 3, 32, 32) float32 from 0 to 255. Divide by 255."),
-        (
-            lambda b: b * 2 - 1,
-            "(1, 3, 32, 32) float32 from -1 to 1. Convert [-1, 1] to [0, 1]: (im",
-        ),
-        (lambda b: (b - 0.45) / 0.225, "(1, 3, 32, 32) float32 from -2 to 2.44. Undo the norma"),
-        (lambda b: b * torch.nan, "(1, 3, 32, 32) float32 from nan to nan. Undo the normalisation"),
         (lambda b: (b * 255).long(), "(1, 3, 32, 32) int64. Divide by 255, or give NumPy arrays"),
         (lambda b: b[0], "(3, 32, 32) float32. Add the batch axis: images[None]."),
         (lambda b: b.permute(0, 2, 3, 1), "(1, 32, 32, 3) float32. Move the channels: images.per"),

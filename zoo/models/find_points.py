@@ -1,0 +1,89 @@
+"""What calling a model on images gives: the points of ``zoo.predict``, with gradients."""
+
+import pkgutil
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+import torch
+from torch import Tensor
+from torch.nn.functional import pad
+
+from components.base_pipeline import predict_with_grad
+from components.ops.backend.tracing import is_exported
+from components.ops.grid import at_least_float32
+from components.pipelines.portrait import Portrait
+from components.pipelines.student import Student
+from components.rendering.methods import finds_subject
+from registry.contract import need
+from registry.image_size import as_pair
+from zoo.models.given_images import iter_batches
+from zoo.models.preprocess import Preprocess, PreprocessedImages
+
+if TYPE_CHECKING:
+    from zoo.models.model import Model
+
+
+def find_points(model: Model, images: Any) -> Tensor:
+    """Return the points (B, K, 2) of images in [-1, 1]; see :meth:`zoo.Model.forward`."""
+    if not model.keypoints["count"] or not hasattr(model.pipeline_class, "predict"):
+        raise TypeError(f"'{model.entry.name}' finds no landmarks in images. Call it with a Batch.")
+    if isinstance(images, PreprocessedImages):
+        return _run_network(model, images.images)
+    return torch.cat([_find_in_batch(model, batch) for batch in iter_batches(model, images)])
+
+
+def _find_in_batch(model: Model, images: Tensor) -> Tensor:
+    preprocess = model.preprocess
+    if model.training or preprocess is None or images.shape[2:] == as_pair(preprocess.image_size):
+        return _run_network(model, images)
+    if not _looks_for_subject(model, preprocess):
+        return _find_in_window(model, preprocess, images)
+    if is_exported():
+        return _run_network(model, images)
+    # A search decides on values, so a compiled model runs it outside its graph.
+    search = torch.compiler.disable(_search) if torch.compiler.is_compiling() else _search
+    points: Tensor = search(model, images)
+    return points
+
+
+def _looks_for_subject(model: Model, preprocess: Preprocess) -> bool:
+    """Return whether ``zoo.predict`` locates the subject, with a detector, a finder or a search."""
+    has_pose_search = bool(model.min_rating) and model.usual_pose is not None
+    needs_crops = model.takes_crops or bool(preprocess.crop_size)
+    has_own_search = finds_subject(model) or isinstance(model, (Portrait, Student))
+    return needs_crops or has_pose_search or has_own_search
+
+
+def _search(model: Model, pictures: Tensor) -> Tensor:
+    # bound late, since prediction builds on models
+    find_main_points = pkgutil.resolve_name("zoo.inference.main_subject:find_main_points")
+    points: Tensor = find_main_points(model, pictures, partial(_run_network, model))
+    return points
+
+
+def _find_in_window(model: Model, preprocess: Preprocess, pictures: Tensor) -> Tensor:
+    """Return the points of pictures that are cut or padded as the training frames were."""
+    height, width = pictures.shape[2:]
+    left, top, w, h = preprocess.window((width, height))
+    if (left, top, w, h) == (0, 0, width, height):
+        return _run_network(model, pictures)
+    margins = -left, left + w - width, -top, top + h - height  # a negative one cuts
+    mode = "replicate" if preprocess.padding == "edge" else "constant"
+    xy = at_least_float32(_run_network(model, pad(pictures, margins, mode)))
+    corner, sides = xy.new_tensor((left, top)), xy.new_tensor((w, h))
+    return (2 * corner + (xy + 1) * sides) / xy.new_tensor((width, height)) - 1
+
+
+def _run_network(model: Model, images: Tensor) -> Tensor:
+    """Return the points (B, K, 2) of images, which are stretched to the model's size."""
+    if model.preprocess is not None:
+        images = model.preprocess.to_batch(images, check_range=False)
+    parameter = next(model.parameters(), images)  # the replicas of DataParallel list none
+    outputs = predict_with_grad(model, images.to(parameter.dtype))
+    xy: Tensor = need(outputs, "landmarks").xy
+    if torch.is_grad_enabled() and images.requires_grad and not xy.requires_grad:
+        raise RuntimeError(
+            f"the points of '{model.entry.name}' have no gradient, since its predict detaches them "
+            "or picks them by a search. Detach the images, or try model.find_landmarks(images)."
+        )
+    return xy
