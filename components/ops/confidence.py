@@ -13,7 +13,9 @@ from components.ops.image.isotropic import aspect_ratio, axis_scales
 MIN_SCORE = 1e-4  # a model that gives it to all points says that it has found no subject
 VAGUE_SCORE = 2 * MIN_SCORE  # the least for a point that is only unclear
 ABSENT_SCORE = 0.1  # a keypoint with a lower score is nowhere in the crop, rather than unclear
-MIN_SHOWN_SHARE = 1 / 3  # of the keypoints; a model that sees fewer has not recognised its subject
+# A model that sees a smaller share of its keypoints has not recognised its subject. For a person,
+# these are the head, the neck and one shoulder: 3 of 14 joints, or 4 of 15 with two on the head.
+MIN_SHOWN_SHARE = 0.21
 UNIFORM_VARIANCE = 2 / 3  # variance, both axes together, of a uniform map
 WINDOW_STD = 0.07  # standard deviation of the window around a landmark; the image is 2 wide
 

@@ -36,8 +36,10 @@ def search(detection_scores, joint_scores, count=None):
     ("scores", "rating"),
     [
         ([0.2] * 7 + [0.9] * 8, 0.9),  # half of the joints are hidden
-        ([0.0] * 10 + [0.6, 0.6, 0.9, 0.9, 0.9], 0.78),  # the picture ends at the chest
-        ([0.0] * 13 + [1.0] * 2, 0.4),  # two points are no person
+        ([0.0] * 10 + [0.6, 0.6, 0.9, 0.9, 0.9], 0.825),  # the picture ends at the chest
+        ([0.0] * 11 + [0.7, 0.8, 0.9], 0.8),  # of 14 joints, the head, the neck and a shoulder
+        ([0.0] * 11 + [0.7, 0.7, 0.9, 0.9], 0.8),  # the same with a second point on the head
+        ([0.0] * 13 + [1.0] * 2, 0.5),  # two points are no person
         ([0.0] * 15, 0.0),
     ],
 )
@@ -48,6 +50,17 @@ def test_a_pose_is_rated_by_the_better_half_of_what_is_shown(scores, rating):
 
 def test_people_side_by_side_are_found_although_the_detector_doubts_all():
     assert search([0.3, 0.25, 0.2], [0.9, 0.65, 0.65])[0] == [100, 300, 500]
+
+
+@pytest.mark.parametrize(("count", "num_shown"), [(14, 3), (15, 4)])
+def test_a_portrait_that_ends_at_the_chest_is_found_with_either_set_of_joints(count, num_shown):
+    def find(num_shown):
+        scores = np.where(np.arange(count) < num_shown, 0.8, 0.02)
+        peaks = np.column_stack([SHAPE[:count] + (300, 100), scores])[:, None]
+        return PersonSearch(detector=None).find(PICTURE, lambda square: peaks)
+
+    assert len(find(num_shown)) == 1
+    assert not find(num_shown - 1)
 
 
 def test_a_doubtful_pose_needs_a_clear_one_beside_it():
