@@ -40,10 +40,10 @@ def _find_in_batch(model: Model, images: Tensor) -> Tensor:
         return _find_in_window(model, preprocess, images)
     if is_exported():
         return _run_network(model, images)
-    # A search decides on values, so a compiled model runs it outside its graph.
-    search = torch.compiler.disable(_search) if torch.compiler.is_compiling() else _search
-    points: Tensor = search(model, images)
-    return points
+    search = _search
+    if torch.compiler.is_compiling():  # a search decides on values, so it runs outside the graph
+        search = torch.compiler.disable(_search)  # type: ignore[no-untyped-call]
+    return search(model, images)
 
 
 def _looks_for_subject(model: Model, preprocess: Preprocess) -> bool:

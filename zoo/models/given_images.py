@@ -67,7 +67,7 @@ def iter_batches(model: Any, images: Any) -> Iterator[Tensor]:
     for t, item in enumerate(items):
         picture = to_floats(model, torch.from_numpy(stack.read(t, background)), 3)
         if isinstance(item, Tensor) and item.requires_grad:
-            colours = torch.atleast_3d(move_channels_last(item))[..., :3]
+            colours = move_channels_last(item).reshape(*picture.shape[:2], -1)[..., :3]
             picture = _with_gradient(picture, colours.to(picture))
         yield picture.movedim(-1, 0)[None]
 

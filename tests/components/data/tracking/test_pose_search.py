@@ -56,7 +56,7 @@ def test_people_side_by_side_are_found_although_the_detector_doubts_all():
 def test_a_portrait_that_ends_at_the_chest_is_found_with_either_set_of_joints(count, num_shown):
     def find(num_shown):
         scores = np.where(np.arange(count) < num_shown, 0.8, 0.02)
-        peaks = np.column_stack([SHAPE[:count] + (300, 100), scores])[:, None]
+        peaks = np.column_stack([SHAPE[:count] + 100, scores])[:, None]
         return PersonSearch(detector=None).find(PICTURE, lambda square: peaks)
 
     assert len(find(num_shown)) == 1
