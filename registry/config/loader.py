@@ -133,10 +133,6 @@ def load_config(
     files = [file for file in (source, data_file) if isinstance(file, Path)]
     saved_dirs = [file.absolute().parent for file in files if file.suffix == ".json"]
     cfg = _resolve_config(source, options, data_file, saved_dirs)
-    if _has_default_rotation(source, options) and needs_any_rotation(cfg):
-        turning = {ROTATION_VARIABLE: ANY_ROTATION_DEG, **options}
-        cfg = _resolve_config(source, turning, data_file, saved_dirs)
-        add_inferences(cfg, [inference("top_view", ROTATION_VARIABLE, value=ANY_ROTATION_DEG)])
     if record is None:
         return cfg
     given = order_options([*record.options.items(), *given.items()])
@@ -231,10 +227,16 @@ def _resolve_config(
     embedded = cfg.pop("origins", {})
     import_plugins(cfg, options, saved_dirs)
 
+    given = options
     options, part_options = split_recipe_options(cfg, options)
     part_options = {**(recipe_options or {}), **part_options}
     cfg, options = override(with_registered_names(cfg), options, edits)
     _check(cfg, source, files, options)
+    if _has_default_rotation(source, given) and needs_any_rotation(cfg):
+        turning = {ROTATION_VARIABLE: ANY_ROTATION_DEG, **given}
+        cfg = _resolve_config(source, turning, data, saved_dirs, chain, recipe_options)
+        add_inferences(cfg, [inference("top_view", ROTATION_VARIABLE, value=ANY_ROTATION_DEG)])
+        return cfg
     _complete(cfg, files, edits, options)
 
     resolve = partial(
@@ -345,10 +347,14 @@ def _drop_removed_parts(cfg: dict[str, Any]) -> None:
 
 
 def _require_named_datasets(cfg: dict[str, Any], options: Mapping[str, Any]) -> None:
-    """Make an optional dataset required if an option says where its files are."""
+    """Make an optional dataset required if an option says where its files are.
+
+    A ``root`` of None says that there are none, as the overrides of a published model may.
+    """
     optional = cfg.get("data", {}).get("optional")
     for key, value in options.items() if isinstance(optional, list) else ():
         words = key.split(".")
         is_location = len(words) == 2 or words[-1] in LOCATION_KEYS or "/" in str(value)
-        if words[:2] in (["data", "fit"], ["data", "test"]) and is_location:
+        is_unset = words[-1] == "root" and value is None
+        if words[:2] in (["data", "fit"], ["data", "test"]) and is_location and not is_unset:
             cfg["data"]["optional"] = [name for name in cfg["data"]["optional"] if name != words[1]]

@@ -304,7 +304,7 @@ class LazyDatasets:
         if not node:
             return f"the config has no data.{name}"
         if name in self.data.optional and unwrap_node(node).get("root", "") is None:
-            return f"no labelled frames are named for these training data (data.{name}.root)"
+            return f"no frames for a score are named beside these training data (data.{name}.root)"
         values = (value for key, value in walk(node, ".") if not key.endswith(".type"))
         paths = [value for value in values if isinstance(value, str) and "/" in value]
         if (

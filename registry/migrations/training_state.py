@@ -13,7 +13,7 @@ from registry.composition.inferences import (
     remove_inferences,
 )
 from registry.composition.misfit import find_parts, get_node
-from registry.config.own_data import ROTATION_VARIABLE
+from registry.config.own_data import ANY_ROTATION_DEG, ROTATION_VARIABLE
 from registry.config.total_batch import get_batch_sizes
 from registry.findings import Finding
 from registry.runtime.distributed import log_rank_zero
@@ -142,7 +142,8 @@ def keep_rotation(cfg: Mapping[str, Any], state: Mapping[str, Any]) -> Mapping[s
         cfg: resolved config with which the run resumes.
         state: contents of its checkpoint.
     """
-    if not get_inferences(cfg, "top_view"):
+    # An option may have replaced the value that a run has inferred.
+    if not get_inferences(cfg, "top_view") or cfg[ROTATION_VARIABLE] != ANY_ROTATION_DEG:
         return cfg
     try:
         stored = json.loads(state["config"])

@@ -384,23 +384,23 @@ def _write_results(
             "per second."
         )
         write_line(Finding("no_frame_rate", message, "info", name=recording.path))
-    overlays = (
-        write_overlays(recording, tracks, folder, name)
-        if video or recording.is_images or recording.is_single_image
-        else ()
-    )
-    folder.remove_outdated_overlays(name, tracks, overlays, size_columns=size_columns)
-    table, *files = folder.write(
-        name,
-        tracks,
-        formats,
-        size_columns=size_columns,
-        is_proofread=is_proofread,
-        swap_frames=swap_frames,
-        discovered_by=predictor.discovered_by,
-        renewed=renewed,
-        earlier=earlier.digests,
-    )
+    is_drawn = video or recording.is_images or recording.is_single_image
+    with folder.stage_overlays(
+        name, lambda stage: write_overlays(recording, tracks, stage, name) if is_drawn else ()
+    ) as overlays:
+        folder.remove_outdated_overlays(name, tracks, list(overlays), size_columns=size_columns)
+        table, *files = folder.write(
+            name,
+            tracks,
+            formats,
+            size_columns=size_columns,
+            is_proofread=is_proofread,
+            swap_frames=swap_frames,
+            discovered_by=predictor.discovered_by,
+            renewed=renewed,
+            earlier=earlier.digests,
+            overlays=overlays,
+        )
     folder.record_precision(name, prediction.precision)
     mask_files.write(recording, tracks)
     for file in resume_files.values():
@@ -414,7 +414,7 @@ def _write_results(
         input=input_path,
         table=table,
         files=tuple(files),
-        drawn=overlays,
+        drawn=tuple(overlays),
         frames=num_frames,
         landmarks=len(tracks.names),
         stated=num_frames + recording.num_unreadable,

@@ -153,7 +153,7 @@ def set_point(tracks: Tracks, index: tuple[int, int, int], point: Sequence[float
 def _assign(poses: Mapping[int, Pose], tracks: Tracks, t: int) -> dict[int, Pose]:
     """Return the corrected poses of a frame by the individuals that they belong to."""
     poses, found = {n: pose for n, pose in poses.items() if pose.decided}, tracks.xy[t]
-    # In the frame itself, two animals may be exchanged, which is what the person has mended.
+    # In the frame itself, two animals may be exchanged, which may be why it was corrected.
     reach = 0 if tracks.may_be_unrelated else NUM_NEIGHBOURS
     usual = _median(tracks.xy[max(t - reach, 0) : t + reach + 1], axis=0)
     costs = np.empty((len(poses), len(found)))

@@ -5,7 +5,7 @@ import csv
 import os
 import shutil
 import tempfile
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import accumulate, chain, count, takewhile
 from os.path import realpath  # unlike Path.resolve, it does not raise for a loop of links
@@ -198,6 +198,18 @@ class OutputFolder:
                     formats.append(format_name)
         return formats
 
+    @contextlib.contextmanager
+    def stage_overlays(
+        self, name: str, draw: Callable[[OutputFolder], Sequence[Path]]
+    ) -> Iterator[dict[Path, Path]]:
+        """Have overlays drawn into a hidden folder; yield each file there by its reserved path.
+
+        `write` puts them in place with their tables, so that a failure leaves both as they were.
+        """
+        with self._staging_folder(name, "drawn") as stage:
+            files = draw(OutputFolder(stage, ()))
+            yield {self.reserve(file.relative_to(stage).as_posix()): file for file in files}
+
     def remove_outdated_overlays(
         self, name: str, tracks: Tracks, drawn: Sequence[Path], *, size_columns: bool
     ) -> None:
@@ -225,6 +237,7 @@ class OutputFolder:
         discovered_by: str = "",
         renewed: Sequence[str] = (),
         earlier: Mapping[str, str] | None = None,
+        overlays: Mapping[Path, Path] | None = None,
     ) -> list[Path]:
         """Write the CSV and one file per format, then the further files that some formats have.
 
@@ -247,11 +260,12 @@ class OutputFolder:
             earlier: the digests of the result that this one replaces. Those of its files that this
                 one lacks are removed, or named if they are edited or have no digest. None is for
                 a scratch folder.
+            overlays: from `stage_overlays`.
         """
         requested = list(dict.fromkeys(("csv", *formats)))
         formats = list(dict.fromkeys((*requested, *renewed)))
         record_file = self.reserve(name + RECORD_SUFFIX)
-        with self._staging_folder(name) as stage:
+        with self._staging_folder(name, "staged") as stage:
             made = _write_tables(stage, name, tracks, formats, size_columns)
             paths = {file: self.reserve(file) for file in made}
             files = {file: sha256(stage / file) for file in made}
@@ -272,6 +286,8 @@ class OutputFolder:
                 replace(record, replaced=replaced).write(stage / PENDING_RECORD)
             self._remove_outdated_tables(name, formats, earlier)
             _move(stage / (PENDING_RECORD if replaced else record_file.name), record_file)
+            for path, drawn in (overlays or {}).items():
+                _move(drawn, path)
             for file, path in paths.items():
                 _move(stage / file, path)
             if replaced:
@@ -281,9 +297,9 @@ class OutputFolder:
         return [paths[file] for file, format_name in made.items() if format_name in requested]
 
     @contextlib.contextmanager
-    def _staging_folder(self, name: str) -> Iterator[Path]:
+    def _staging_folder(self, name: str, suffix: str) -> Iterator[Path]:
         """Yield an empty hidden folder for a result, whose only writer may reuse its name."""
-        stage = self.root / f".{shorten(name)}.staged"
+        stage = self.root / f".{shorten(name)}.{suffix}"
         shutil.rmtree(stage, ignore_errors=True)  # of a killed writer
         try:
             with translate_disk_errors(self.root):

@@ -11,6 +11,8 @@ from registry import load_config
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
+from registry.migrations.training_state import keep_rotation
+from registry.training.resume_checks import config_difference
 
 TURNING_CONFIGS = [
     "factorized_video",
@@ -53,6 +55,22 @@ def list_rotations(cfg):
 def test_a_view_from_above_is_rotated_in_all_directions(config, sets):
     assert list_rotations(load_config(config, data=sets["above"])) == {180}
     assert max(list_rotations(load_config(config, data=sets["side"]))) <= 15
+
+
+@pytest.mark.parametrize("config", ["forecast_video", "unpaired_frames"])
+def test_a_first_stage_is_rotated_as_it_would_be_by_itself(config, sets):
+    [(name, stage)] = load_config(config, data=sets["above"])["origins"].items()
+    assert list_rotations(stage) == {180}
+    assert config_difference(stage, load_config(name, data=sets["above"]), whole_run=True) is None
+    own = load_config(config, {f"origins.{name}.rotation": 5}, data=sets["above"])
+    assert list_rotations(own["origins"][name]) == {5}
+
+
+def test_another_rotation_is_not_dropped_when_a_run_resumes(sets):
+    stored = load_config("factorized_video", data=sets["above"])
+    asked = load_config("factorized_video", {"rotation": 15}, data=sets["above"])
+    resumed = {**stored, "rotation": 15, "data": asked["data"]}
+    assert list_rotations(keep_rotation(resumed, {"config": json.dumps(stored)})) == {15}
 
 
 def test_a_rotation_of_the_user_stays(sets, tmp_path):
@@ -110,6 +128,12 @@ def test_labels_count_if_they_are_named_with_the_training_data(tmp_path):
     (other := tmp_path / "other.py").write_text(f'_base_ = "imm_video"\ndata = dict({splits})')
     assert list_scored_splits(load_config(other)) == ["test"]
     assert not list_scored_splits(load_config(other, data="data/video"))
+
+
+@pytest.mark.usefixtures("folders")
+def test_the_overrides_of_a_published_run_leave_its_scores_optional():
+    overrides = {"data.fit.root": None, "data.test.root": None}
+    assert not list_scored_splits(load_config("factorized_video", overrides))
 
 
 def test_a_second_recording_joins_a_default_set_only_on_request(tmp_path, monkeypatch):

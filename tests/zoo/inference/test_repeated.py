@@ -163,6 +163,8 @@ def test_all_formats_agree_after_a_failure(predict, tmp_path, monkeypatch, fails
     save_photos(tmp_path / "photos", 2)
     words = "photos", "--individuals", "1"
     assert predict(*words, "--format", "coco") == 0
+    overlay = Path("out/photos_landmarks/0_landmarks.png")
+    drawn = overlay.read_bytes()
     cv2.imwrite("photos/0.png", draw(np.add(POSE, 30))[..., ::-1])
     with monkeypatch.context() as patch:
         if fails == "writing":
@@ -172,10 +174,12 @@ def test_all_formats_agree_after_a_failure(predict, tmp_path, monkeypatch, fails
         assert predict(*words) != 0
     if fails == "writing":
         np.testing.assert_allclose(*load_both(), atol=0.01)
+        assert overlay.read_bytes() == drawn
     assert predict(*words) == 0
+    assert overlay.read_bytes() != drawn
     for xy in load_both():
         np.testing.assert_allclose(xy[0, 0], np.add(POSE, 30), atol=2)
-    assert not [*Path("out").glob("*_corrected_*"), *Path("out").glob(".*.staged")]
+    assert not [*Path("out").glob("*_corrected_*"), *Path("out").glob(".photos.*/")]
 
 
 @pytest.mark.parametrize(
