@@ -6,10 +6,12 @@ show another individual. It downloads DINOv2-small once (88 MB, Apache-2.0).
 Expects data/video: a folder of images, a video, or a set from keypoint-zoo prepare; name another
 with --cfg-options data.train.root=PATH. The subject should span a quarter of the image or more,
 with background around it. At most 1000 frames are used. If the masks of a set show a view from
-above, rotation becomes 180, so that the landmarks turn with the subject. Without masks, set it.
+above, rotation becomes 180, so that the landmarks turn with the subject. Set it yourself for
+photographs, and without masks.
 For a score, hand-labelled frames: keypoint-zoo prepare video FRAMES --set annotations=points.csv
 --out data/labelled. A regressor from landmarks to your points is fitted on the first half of each
-clip and scored on the second; without them, nothing is scored.
+clip and scored on the second; without them, nothing is scored. With other training data than
+data/video, name these frames too, in data.fit.root and data.test.root.
 For a fast model without the backbone: keypoint-zoo distill.
 """
 

@@ -7,7 +7,7 @@ The head reads frozen features. It downloads DINOv2-small once (88 MB, Apache-2.
 Expects data/video: a set from keypoint-zoo prepare, a video, or a folder of clips or photographs;
 name another with --cfg-options data.train.root=PATH. The subject should span a quarter of the image
 or more. At most 480 frames are used. If the masks of a set show a view from above, rotation becomes
-180. Without masks, set it yourself.
+180. Set it yourself for photographs, and without masks.
 To change the backbone, set both model.encoder.encoder and data.train.encoder.encoder.
 For a score, it expects data/labelled, as discovery_frames.py does.
 For a fast model without the backbone: keypoint-zoo distill.

@@ -8,6 +8,8 @@ masks show a view from above, in which the animal may point anywhere, rotation b
 For a score, hand-labelled frames: keypoint-zoo prepare video FRAMES --set
 annotations=points.csv --out data/labelled. A regressor from landmarks to your points is fitted on
 the first half of each clip and scored on the second; without them, nothing is scored.
+With other training data than data/video, name these frames too, in data.fit.root and
+data.test.root.
 Landmarks of new videos: keypoint-zoo predict. About twelve minutes on a CPU.
 """
 

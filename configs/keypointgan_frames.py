@@ -6,7 +6,8 @@ Expects data/video: a video, a folder of clips, or a set from keypoint-zoo prepa
 poses of other individuals, in the same view and crop; their images are not needed. For other paths:
 --cfg-options data.train.root=CLIPS data.prior.source=poses.csv data.prior.size=640,480
 The size is that of the poses' images. Names, sides and limbs come from the poses, and
-data.prior.skeleton=FILE names other limbs. With data/labelled, it is also scored.
+data.prior.skeleton=FILE names other limbs. With data/labelled, it is also scored; on other
+clips than data/video, only if data.test.root names that set.
 It downloads DINOv2-small once (88 MB, Apache-2.0), and takes about 15 minutes on a slow core.
 Differences from the paper:
 - The encoder is a small head on frozen features. It gives points, not a skeleton image, and seeks

@@ -5,7 +5,7 @@ the poses names them, and a new head on DINOv2's features learns the result. The
 images and no placement, but must show the same views as the images.
 Expects data/video, as discovery_frames.py does, and data/poses: a prepared set, or any file of
 labels that data.prior.source names. Set num_keypoints to the number of its keypoints; more
-landmarks, such as num_landmarks=40, name them better. With data/labelled, it is also scored.
+landmarks, such as num_landmarks=40, name them better. It is scored as discovery_frames.py is.
 """
 
 image_size = 224

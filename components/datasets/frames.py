@@ -222,9 +222,17 @@ class Frames(MapStyleDataset):
 
     @staticmethod
     def is_seen_from_above(root: str) -> bool:
-        """Return whether ``root`` is a prepared set whose masks point in all directions."""
+        """Return whether ``root`` is a prepared set of clips whose masks point in all directions.
+
+        Photographs never count: those of upright birds, say, have every direction too.
+        """
         try:
-            return is_prepared(root) and is_seen_from_above(FrameStore(root, cache=False))
+            if not is_prepared(root):
+                return False
+            store = FrameStore(root, cache=False)
+            findings = map(store.finding, range(len(store.lengths)))
+            has_photographs = any(each.get("photographs") for each in findings)
+            return not has_photographs and is_seen_from_above(store)
         except OSError, ValueError:  # building the dataset reports an unfinished or damaged set
             return False
 

@@ -2,7 +2,8 @@
 
 data/photos holds photographs of one kind of subject, each cropped around it. If data/labelled is a
 prepared set with labels, a regression from the landmarks is fitted on one half of its labelled
-images and scored on the other.
+images and scored on the other. With other photographs than data/photos, name that set too, in
+data.fit.root and data.test.root.
 
 Unlike most of their papers, all these configs find 30 landmarks and mirror half of the images. All
 but Thewlis's weight their pixels by a Gaussian around the centre, whose standard deviation is

@@ -57,6 +57,14 @@ def test_a_view_from_above_is_rotated_in_all_directions(config, sets):
     assert max(list_rotations(load_config(config, data=sets["side"]))) <= 15
 
 
+def test_photographs_of_many_poses_are_no_view_from_above(tmp_path):
+    frames = write_recording(tmp_path / "frames", np.linspace(0, 360, 36))
+    for file in [*frames.iterdir(), *(tmp_path / "masks").iterdir()]:  # each gets its own size
+        cv2.imwrite(str(file), cv2.imread(str(file))[:, : 96 - int(file.stem) % 7])
+    photos = zoo.prepare(frames, tmp_path / "set", masks=tmp_path / "masks", size=32)
+    assert list_rotations(load_config("discovery_pose", data=photos)) == {15}
+
+
 @pytest.mark.parametrize("config", ["forecast_video", "unpaired_frames"])
 def test_a_first_stage_is_rotated_as_it_would_be_by_itself(config, sets):
     [(name, stage)] = load_config(config, data=sets["above"])["origins"].items()
