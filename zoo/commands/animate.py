@@ -1,23 +1,23 @@
 """Animate an image with the motion of a video.
 
-Both are resized like the model's training data. The image moves relative to
-the driving video's first frame, which should show the same pose; its shape and
-place are kept. --best-frame starts from the driving frame whose landmarks are
-closest to the image's instead, at any place and scale. --absolute copies the
-driving poses. The result keeps the image's aspect ratio and the driving
-video's timing; an .mp4 also keeps its sound.
+Both are resized like the model's training data. The image keeps its shape and
+place, and moves relative to a reference frame of the driving video. That is the
+first one, unless another is clearly closer to the image's pose. After a cut, a
+new one is chosen. --absolute copies the driving poses. The result keeps the
+image's aspect ratio and the driving video's timing; an .mp4 also keeps its
+sound.
 
 factorized-people instead finds a person in both, and turns the image's bones as
 the video's turn, at the image's size. A result of predict can take the place of
 the video. --box and --driving-box choose among several people.
 A model of faces or cats finds a head in both, and moves only that.
 
-flow-portraits animates a face and needs no training. It chooses its reference
-frame itself, and --box and --driving-box choose among several faces. It and
-the models of the configs named *_warp or *_subject move the image's own
-pixels, and render at its size. They take --box, and some of them --layer. A
-model that has learned from crops gets them, of faces too. The result says in
-its metadata that it is synthetic. Animate people only with their consent.
+flow-portraits animates a face and needs no training. --box and --driving-box
+choose among several faces. It and the models of the configs named *_warp or
+*_subject move the image's own pixels, and render at its size. They take --box,
+and some of them --layer. A model that has learned from crops gets them, of
+faces too. The result says in its metadata that it is synthetic. Animate people
+only with their consent.
 """
 
 from pathlib import Path
@@ -43,7 +43,9 @@ def arguments(parser: Parser) -> None:
     )
     mode = parser.add_mutually_exclusive_group()
     parser.add("--absolute", "copy the driving poses", group=mode)
-    parser.add("--best-frame", "relative to the frame closest to the image", group=mode)
+    parser.add(
+        "--best-frame", "take the closest frame even if the first is nearly as close", group=mode
+    )
     parser.add("--reference-frame N", "relative to this frame, counted from 0", type=int)
     parser.add("--side-by-side", "show image | driving frame | result")
     parser.add(
@@ -76,15 +78,16 @@ def run(ref: str, device: str | None = None, **options: Any) -> CommandResult:
         out = options["out"]
         raise KeyboardInterrupt(f"interrupted; {out} was not written") from None
     assert isinstance(result, AnimationResult)
+    is_portrait = result.lost_frames is not None
     lines = [f"{result.out}: {format_count(result.frames, 'frame')}"]
     if result.best_frame is not None:
         lines.append(f"{driving}: frame {result.best_frame} is closest to {source}")
-    elif result.lost_frames is not None and options.get("reference_frame") is None:
+    elif (result.reference_frame or is_portrait) and options.get("reference_frame") is None:
         lines.append(
             f"{driving}: the motion is relative to frame {result.reference_frame}; "
             "--reference-frame names another"
         )
-    if result.lost_frames is not None:
+    if is_portrait:
         lines.append(
             f"{driving}: {result.lost_frames} of {result.frames} frames could not be followed, and "
             f"the head was held back in {result.limited_frames}"

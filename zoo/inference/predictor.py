@@ -392,7 +392,7 @@ class Predictor:
         points, seen = [], []
         for clip in recording.clips:
             log = self._open_log(searches[0].chain, recording, clip, resume_files.get(clip))
-            by_region, cuts = estimate_clip(searches, recording, clip, log)
+            by_region, cuts = estimate_clip(searches, recording, clip, log, is_video)
             del log
             release_freed_memory()  # of the threads, whose heaps the later stages cannot use
             if isinstance(recording, PreparedRecording):
@@ -494,7 +494,7 @@ class Predictor:
         columns, followed, switches = list[Array](), [], list[tuple[int, PossibleIdSwitch]]()
         for search in searches:
             estimates, chain = by_region.pop(0), search.chain  # an hour has hundreds of MB
-            estimates = estimates.select(find_present(estimates, thresholds, is_video))
+            estimates = estimates.select(find_present(estimates, thresholds, is_video, cuts))
             search.check(recording, estimates, is_video)
             tracking = replace(search.tracking, cuts=cuts)
             identities, own = self._identities.track(

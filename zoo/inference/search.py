@@ -19,7 +19,7 @@ from registry.runtime.progress import write_line
 from registry.runtime.threads import is_thread_safe
 from registry.type_aliases import Array
 from zoo.inference.chain.backend import share_cores
-from zoo.inference.chain.cuts import watch_cuts
+from zoo.inference.chain.cuts import OpeningFrame, watch_cuts
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.locators import TopDown
 from zoo.inference.chain.loop import Chain
@@ -95,11 +95,12 @@ class Search:
 
 
 def estimate_clip(
-    searches: Sequence[Search], recording: Recording, clip: int, log: EstimateLog
+    searches: Sequence[Search], recording: Recording, clip: int, log: EstimateLog, is_video: bool
 ) -> tuple[list[Estimates], list[int]]:
     """Pass those frames of a clip through each search's chain that a log does not have yet.
 
     This is the only loop over the frames of a prediction; each is decoded once for all regions.
+    Any video may have cuts, whatever it shows. Only a finder's clips already end at them.
 
     Returns:
         The estimates of each search, and the frames that follow a cut.
@@ -110,16 +111,18 @@ def estimate_clip(
     size = recording.size or (1, 1)  # the tasks of crops do not depend on it
     first = num_stored // count
     first -= first % math.lcm(*(chain.frames_per_task(size) for chain in chains))
-    chains = [
-        chain.restart(log.to_estimates().take_frames(i, count).head(first))
-        for i, chain in enumerate(chains)
-    ]
-    cuts = CutDetector()
-    frames: Iterator[Frame]
-    if chains[0].films_people:  # cuts are not stored, so a resumed run finds them again
-        frames = islice(watch_cuts(recording.iter_frames(clip, 0), cuts), first, None)
+    cuts, opening = CutDetector(), 0
+    if is_video and not recording.is_prepared:
+        frames = watch_cuts(recording.iter_frames(clip, 0), cuts)
+        # Cuts are not stored, so a resumed run finds them again.
+        done = enumerate(islice(frames, first))
+        opening = max((t for t, frame in done if isinstance(frame, OpeningFrame)), default=0)
     else:
         frames = recording.iter_frames(clip, first)
+    chains = [
+        chain.restart(log.to_estimates().take_frames(i, count).head(first).take_frames(opening, 1))
+        for i, chain in enumerate(chains)
+    ]
     with share_cores(is_thread_safe(chains[0].pose.model)) as mapper:
         columns = [
             search.diagnostics.watch(chain.stream(own, mapper), first)

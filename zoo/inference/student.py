@@ -20,6 +20,7 @@ from components.pipelines.student import Student
 from registry.image_size import require_square
 from registry.instances import Detections
 from zoo.inference.chain.backend import Mapper
+from zoo.inference.chain.cuts import split_scenes
 from zoo.inference.chain.estimates import Estimates, WindowMask
 from zoo.inference.chain.loop import Chain, Step
 from zoo.models.model import Model
@@ -77,10 +78,11 @@ class StudentChain(Chain):
             for found in mapper(self._look_at_crop, frames):
                 yield self._to_step(found, has_mask=False)
             return
-        follower = self.follower or Follower(self.observer)
-        images = (self._cut([frame])[0].image for frame in frames)
-        sightings = follower.follow(images) if self.is_ordered else map(follower.find, images)
-        yield from map(self._to_step, sightings)
+        for number, scene in split_scenes(frames):
+            follower = (self.restart() if number else self).follower or Follower(self.observer)
+            images = (self._cut([frame])[0].image for frame in scene)
+            sightings = follower.follow(images) if self.is_ordered else map(follower.find, images)
+            yield from map(self._to_step, sightings)
 
     def step(self, frames: Sequence[Frame]) -> Step:
         """Return the subject in one further frame, without going back."""

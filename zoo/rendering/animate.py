@@ -1,5 +1,7 @@
 """Motion transfer: animate a source image with the motion of a driving video."""
 
+from bisect import bisect_right
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -20,7 +22,7 @@ from components.pipelines.heads import Heads
 from components.pipelines.portrait import Portrait
 from components.rendering.animation import as_renders, start_animation
 from components.rendering.methods import finds_subject
-from components.rendering.portrait.poses import LIMITED, LOST
+from components.rendering.portrait.poses import LIMITED, LOST, ClipDriver
 from registry.advice import public_function
 from registry.contract import Outputs
 from registry.errors import ConfigError
@@ -48,8 +50,15 @@ from zoo.rendering.display_aspect import Image
 from zoo.rendering.drawing import Drawing, load_for_drawing, to_crop
 from zoo.rendering.faces import DEFAULT_FACE_MODEL, FacePair, expects_face_crops
 from zoo.rendering.people import Dance, is_stored, iter_drawn, retarget_dance
-from zoo.rendering.reference_frames import check_length, find_reference_head, nearest_frame
+from zoo.rendering.reference_frames import (
+    ShotReference,
+    check_length,
+    compare_heads,
+    compare_landmarks,
+    find_references,
+)
 from zoo.rendering.render import Render
+from zoo.rendering.shots import ShotReader, divide, find_shots
 from zoo.rendering.subject_windows import SubjectWindows
 from zoo.results.tracks import Tracks
 
@@ -71,6 +80,10 @@ class _Inputs:
     canvas: Canvas
     iter_pairs: Callable[[], Iterator[tuple[Image, Image]]]
     windows: SubjectWindows | None = None
+
+    def iter_seen(self) -> Iterator[Image]:
+        """Yield what the model sees of each driving frame."""
+        return (seen for _, seen in self.iter_pairs())
 
 
 @public_function
@@ -100,7 +113,8 @@ def animate(
     A model with a ``working_size`` renders the whole image at its own size, and takes
     ``box`` and ``layer``. Any other renders what it sees of the image, at the model's size and in
     that part's aspect ratio. Each frame is shown when the driving video shows it. Of a damaged
-    video, the readable frames are used, with a warning.
+    video, the readable frames are used, with a warning. Each shot of an edited video is animated
+    by itself.
 
     Args:
         model, device: as for :func:`zoo.predict`.
@@ -109,7 +123,8 @@ def animate(
         out: write the result to this .mp4 or .gif, frame by frame, in place of returning it. A
             .webm or .mov keeps transparency. A video keeps the sound. No input is overwritten.
         absolute: copy the driving poses instead of moving relative to a reference frame.
-        best_frame: move relative to the driving frame whose pose is closest to the source's.
+        best_frame: take the driving frame that is closest to the source's pose as the reference,
+            even if the first is nearly as close.
         side_by_side: show source, driving frame and result next to each other.
         adapt_scale: scale the motion by the spread of the source's landmarks over the video's.
             A person's motion always has that scale.
@@ -123,8 +138,8 @@ def animate(
         layer: ``render``, or the ``mask``, ``foreground`` or ``background`` of a model with layers.
             Its ``subject`` is transparent outside the mask.
         reference_frame: the index of the driving frame that has the source's pose. By default it is
-            0, but a portrait takes another if that is clearly more like it. A person needs none:
-            it only says when they stand in their own place.
+            the first of each shot, unless another is clearly more like the source. A person needs
+            none: it only says when they stand in their own place.
         driving_box: like ``box``, it chooses the face or the person of the driving video.
         face_model: a portrait model, with whose face finder both inputs are cropped as in VoxCeleb.
             It implies ``crop``, which by itself uses ``flow-portraits``.
@@ -132,8 +147,8 @@ def animate(
 
     Returns:
         The clip (T, H, W, 3), with a fourth channel if it is transparent.
-        ``about["reference_frame"]`` is the driving frame to which its motion
-        is relative. With ``out``, only a summary.
+        ``about["reference_frame"]`` is the driving frame to which the motion of its first shot
+        is relative, or the one that was named. With ``out``, only a summary.
 
     Raises:
         ZooError, ConfigError: the model does not exist, or does not animate images.
@@ -216,11 +231,12 @@ def animate(
         whole = Drawing(model, ref, driving_box)
     if is_relative:
         check_length(video, reference_frame or 0, is_portrait)
+    shots = find_shots(video)
 
     if crops_faces:
         face_finder, *_ = _load_fast(face_model or DEFAULT_FACE_MODEL, device)
-        faces = FacePair(face_finder, picture, video, box, driving_box, reference_frame)
-        iter_crops = partial(_iter_crops, model, video, faces.driving_window())
+        faces = FacePair(face_finder, picture, video, shots, box, driving_box, reference_frame)
+        iter_crops = partial(_iter_crops, model, video, faces.find_driving_windows())
         inputs = _Inputs(drawing.canvas(faces.crop_picture()), iter_crops)
     else:
         follows = crop and not is_portrait  # a portrait follows its face in any case
@@ -241,7 +257,6 @@ def animate(
         pose = drawing.find_subject(inputs.canvas.region, f"'{still.path}'")
         _check_has_subject(whole, inputs, video.path)
         if is_heads:  # so that the picture is not searched again
-            renders.driver = partial(model.driver, source_pose=pose, box=driving_box)
             renders.renderer = partial(model.renderer, source_pose=pose)  # type: ignore[method-assign]
     elif crop or crops_faces or crops_only_picture:
         warn_if_unusual(model, [inputs.canvas.region], str(still.path))
@@ -250,43 +265,60 @@ def animate(
         drawing.check([picture], still.path)
         whole.check([first_frame], video.path)
 
-    start = (reference_frame or 0) if is_relative else None
-    problems: dict[str, int] = {}
-    if is_portrait:
-        faces = FacePair(model, picture, video, box, driving_box, reference_frame)
-        start, frame, driving_face = faces.reference(prefer_first=not best_frame)
-        image = drawing.to_tensor([picture])
-        driver = model.make_face_driver(image, faces.face, frame, driving_face)
-        renders.driver = lambda source, initial, adapt_scale: driver
-        problems = driver.problems
-        initial: Image | None = first_seen  # only its size counts
-    elif best_frame or (is_heads and start):
-        seen = (each for _, each in inputs.iter_pairs())
-        compared = track_progress(seen, video.expected_length, "comparing poses")
-        if is_heads:  # it is followed from the start, since people may change places
-            follow, number = model.follower(driving_box), None if best_frame else start
-            start, anchor = find_reference_head(whole, follow, compared, pose, number)
-            renders.driver = partial(
-                model.driver, source_pose=pose, box=driving_box, initial_pose=anchor
-            )
-            initial = first_seen  # only its size counts
+    face_drivers: deque[ClipDriver] = deque(maxlen=1)  # the last one has counted all problems
+    if not is_relative:
+        references = [ShotReference(shot.start, None) for shot in shots]
+    elif is_portrait:
+        faces = FacePair(model, picture, video, shots, box, driving_box, reference_frame)
+        references = faces.find_references(prefer_first=not best_frame)
+    else:
+        if is_heads:
+            compare = compare_heads(model, whole, pose, driving_box)
         else:
             source_image = fit_image(inputs.canvas.region, model.preprocess.image_size)[0]
-            start, initial = nearest_frame(model, source_image, compared, batch_size)
-    else:
-        initial = None if start is None else next(islice(inputs.iter_pairs(), start, None))[1]
+            compare = compare_landmarks(model, drawing, source_image, batch_size)
+        references = find_references(
+            shots,
+            ShotReader(inputs.iter_seen, shots),
+            compare,
+            reference_frame,
+            not best_frame,
+            is_heads,
+        )
+    # A shot without the subject is left to the driver before it, which reports that as lost.
+    runs = divide(shots[-1].stop, [each.start for each in references])
 
-    pairs = inputs.iter_pairs()
-    outputs: Iterable[tuple[Image, Outputs, int]] = iter_outputs(
-        renders, drawing, inputs.canvas, pairs, initial, batch_size, adapt_scale
-    )
+    def iter_shot_outputs() -> Iterator[tuple[Image, Outputs, int]]:
+        pairs, reader = inputs.iter_pairs(), ShotReader(inputs.iter_pairs, runs)
+        for run, (_, number, found) in zip(runs, references):
+            frame, initial = (None, None) if number is None else next(reader.read([number]))
+            if is_portrait:
+                driver = model.make_face_driver(
+                    drawing.to_tensor([picture]), faces.face, drawing.to_tensor([frame]), found
+                )
+                if face_drivers:
+                    driver.count_after(face_drivers[0])
+                face_drivers.append(driver)
+                renders.driver = lambda source, initial, adapt_scale: face_drivers[0]
+            elif is_heads:
+                renders.driver = partial(
+                    model.driver, source_pose=pose, box=driving_box, initial_pose=found
+                )
+            own = pairs if run is runs[-1] else islice(pairs, len(run))
+            yield from iter_outputs(
+                renders, drawing, inputs.canvas, own, initial, batch_size, adapt_scale
+            )
+
     beside = whole if side_by_side else None
-    outputs = track_progress(outputs, video.expected_length, str(out or "drawing"))
-    frames = compose_frames(inputs.canvas, inputs.windows, outputs, layer, start, beside)
+    outputs = track_progress(iter_shot_outputs(), video.expected_length, str(out or "drawing"))
+    numbers = (each.number for run, each in zip(runs, references) for _ in run)
+    frames = compose_frames(inputs.canvas, inputs.windows, outputs, layer, numbers, beside)
+    start = references[0].number if reference_frame is None else reference_frame
     best = start if best_frame else None
     result = deliver(frames, video, video.fps, out, paths, precision, start, best)
-    if isinstance(result, AnimationResult):  # the problems are counted while it is drawn
-        return replace(result, lost_frames=problems.get(LOST), limited_frames=problems.get(LIMITED))
+    if isinstance(result, AnimationResult) and face_drivers:
+        problems = face_drivers[0].problems
+        return replace(result, lost_frames=problems[LOST], limited_frames=problems[LIMITED])
     return result
 
 
@@ -330,9 +362,16 @@ def _check_has_subject(drawing: Drawing, inputs: _Inputs, path: Path) -> None:
     raise errors[0]
 
 
-def _iter_crops(model: Any, video: Recording, window: Crop) -> Iterator[tuple[Image, Image]]:
-    """Yield a window of each driving frame, and what the model sees of it."""
-    for frame in iter_same_size(video):
+def _iter_crops(
+    model: Any, video: Recording, windows: Mapping[int, Crop]
+) -> Iterator[tuple[Image, Image]]:
+    """Yield a window of each driving frame, and what the model sees of it.
+
+    Each of the ``windows`` holds from its frame on, and the first also before that.
+    """
+    starts = list(windows)
+    for number, frame in enumerate(iter_same_size(video)):
+        window = windows[starts[max(bisect_right(starts, number) - 1, 0)]]
         crop = Canvas(frame, window, cv2.BORDER_REPLICATE).region
         yield crop, model.preprocess.fitted(crop)[0]
 

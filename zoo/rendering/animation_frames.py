@@ -28,7 +28,7 @@ class AnimationResult:
     frames: int
     stated: int  # frames that the driving video declares; more than ``frames`` if it is damaged
     best_frame: int | None  # index of the driving frame closest to the source, if requested
-    reference_frame: int | None = None  # to which the motion is relative; None if it is absolute
+    reference_frame: int | None = None  # of the first shot, unless named; None if it is absolute
     lost_frames: int | None = None  # in which the face was not followed; None unless a portrait
     limited_frames: int | None = None  # in which a portrait's head was held back
     precision: str = EXACT  # the lowest in which a network of the model has computed
@@ -39,14 +39,14 @@ def compose_frames(
     windows: SubjectWindows | None,
     outputs: Iterable[tuple[Image, Outputs, int]],
     layer: str,
-    reference_frame: int | None,
+    reference_frames: Iterable[int | None],
     beside: Drawing | None,
 ) -> Iterator[Image]:
-    """Yield the frames of the result; ``beside`` shows the inputs next to each."""
+    """Yield the frames of the result, given the reference of each; ``beside`` adds the inputs."""
 
     def iter_pairs() -> Iterator[tuple[Image, Image]]:
-        for number, (frame, batch, row) in enumerate(outputs):
-            centre = windows.destination(number, canvas, reference_frame) if windows else None
+        for number, ((frame, batch, row), start) in enumerate(zip(outputs, reference_frames)):
+            centre = windows.destination(number, canvas, start) if windows else None
             yield frame, canvas.compose(batch, row, layer, centre)
 
     if beside is None:

@@ -1,6 +1,7 @@
 """The faces of ``animate``: which ones it uses, and crops of them for models of VoxCeleb."""
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -12,7 +13,7 @@ from components.data.media.recording import Recording
 from components.data.media.resize import Crop, check_crop
 from components.data.tracking.motion.windows import window_around
 from components.pipelines.portrait import Portrait
-from components.rendering.portrait.clip_survey import Clip, Reference, choose_reference, survey_clip
+from components.rendering.portrait.clip_survey import Clip, FaceTrack, choose_reference, survey_clip
 from components.rendering.portrait.face_finding import NO_FACE, Box
 from registry.errors import ConfigError
 from registry.findings import Finding, warn
@@ -21,6 +22,8 @@ from zoo.rendering.canvas import Canvas
 from zoo.rendering.clip_files import iter_same_size
 from zoo.rendering.display_aspect import Image
 from zoo.rendering.drawing import Drawing, to_crop
+from zoo.rendering.reference_frames import ShotReference
+from zoo.rendering.shots import ShotReader
 
 DEFAULT_FACE_MODEL = "flow-portraits"
 # The side of a crop of VoxCeleb, in sides of the head window. FOMM's authors add a tenth on each
@@ -37,14 +40,14 @@ def expects_face_crops(model: Any) -> bool:
 
 
 class FacePair:
-    """The largest face of a picture, and the face of a video whose lips move most.
+    """The largest face of a picture, and in each shot of a video the face whose lips move most.
 
     If there are others, a line on stderr says how to choose them.
 
     Args:
         model: a loaded ``pipelines/portrait``, whose face finder is used.
         picture: (H, W, 3) uint8 RGB.
-        video: the driving video.
+        video, shots: the driving video, and its shots.
         box: the part of the picture in which to look for a face.
         driving_box: the part of the video in which to look for a face.
         reference_frame: the frame that the user has named, if any.
@@ -54,7 +57,7 @@ class FacePair:
 
     Raises:
         ConfigError: the model is of another kind.
-        ValueError: there is no face, or a box goes beyond its image.
+        ValueError: the picture has no face, or a box goes beyond its image.
     """
 
     @torch.no_grad()
@@ -63,6 +66,7 @@ class FacePair:
         model: Any,
         picture: Image,
         video: Recording,
+        shots: Sequence[range],
         box: Box | None,
         driving_box: Box | None,
         reference_frame: int | None,
@@ -74,10 +78,12 @@ class FacePair:
                 f"{DEFAULT_FACE_MODEL}."
             )
         self._picture = picture
-        self._video = video
+        self._shots = shots
+        self._reader = ShotReader(partial(iter_same_size, video), shots)
         self._frame_size = next(video.iter_readable()).shape[1::-1]
         self._reference_frame = reference_frame
-        self._clip = Clip(self._read, video.expected_length)
+        self._driving_box = driving_box
+        self._make_tracker = model.make_face_tracker
         self._search = model.make_face_search()
         _check_box(box, picture.shape[1::-1], "--box")
         _check_box(driving_box, self._frame_size, "--driving-box")
@@ -90,40 +96,67 @@ class FacePair:
         self.face = faces[0]
         _report_choice("the picture", "the largest", "--box", [each.box(source) for each in faces])
 
-        tracks = survey_clip(
-            self._clip, self._search, model.make_face_tracker, driving_box, reference_frame
-        )
-        if not tracks and reference_frame is not None:
-            raise ValueError(NO_FACE.format(f"frame {reference_frame} of the clip"))
-        if not tracks:
-            hint = " If only some frames show it, name one with --reference-frame."
-            raise ValueError(NO_FACE.format("the clip") + hint)
-        self._track = tracks[0]
-        boxes = [track.box for track in tracks]
-        _report_choice("the clip", "the one whose lips move most", "--driving-box", boxes)
-
     @torch.no_grad()
-    def reference(self, prefer_first: bool) -> Reference:
-        """Return the frame that the user has named, or else the one most like the picture."""
-        if (number := self._reference_frame) is not None:
-            return Reference(number, next(self._read([number])), self._track.face)
-        encoder = self._search.encoder
-        return choose_reference(self.face, self._clip, self._track, encoder, prefer_first)
+    def find_references(self, prefer_first: bool) -> list[ShotReference]:
+        """Return the reference of each shot that has a face: the named frame, or the likest.
+
+        Raises:
+            ValueError: the video has no face, or the named frame has none.
+        """
+        references = []
+        for shot, clip, track in self._iter_tracks():
+            if (named := self._find_named(shot)) is None:
+                encoder = self._search.encoder
+                index, face = choose_reference(self.face, clip, track, encoder, prefer_first)
+            else:
+                index, face = named, track.face
+            references.append(ShotReference(shot.start, shot[index], face))
+        return references
 
     def crop_picture(self) -> Image:
         """Return the square around the picture's face, framed as in VoxCeleb."""
         window = _frame_heads(self.face.head[None], self._picture.shape[1::-1])
         return Canvas(self._picture, window, cv2.BORDER_REPLICATE).region
 
-    def driving_window(self) -> Crop:
-        """Return the same square of the video. It stays still, so that the head moves in it."""
-        heads = torch.stack([sample.head for sample in self._track.samples])
-        return _frame_heads(heads, self._frame_size)
+    @torch.no_grad()
+    def find_driving_windows(self) -> dict[int, Crop]:
+        """Return the same square of each shot that has a face, by its first frame.
 
-    def _read(self, numbers: Sequence[int]) -> Iterator[Tensor]:
-        for number, frame in zip(range(numbers[-1] + 1), iter_same_size(self._video)):
-            if number in numbers:
-                yield self._to_tensor([frame])
+        It stays still, so that the head moves in it. For the errors, see `find_references`.
+        """
+        return {
+            shot.start: _frame_heads(
+                torch.stack([sample.head for sample in track.samples]), self._frame_size
+            )
+            for shot, _, track in self._iter_tracks()
+        }
+
+    def _iter_tracks(self) -> Iterator[tuple[range, Clip, FaceTrack]]:
+        """Yield each shot that has a face, its frames, and the track of its speaker."""
+        has_face = False
+        for shot in self._shots:
+            clip, named = Clip(partial(self._read, shot), len(shot)), self._find_named(shot)
+            tracks = survey_clip(clip, self._search, self._make_tracker, self._driving_box, named)
+            if tracks:
+                name = f"the clip from frame {shot.start} on" if shot.start else "the clip"
+                boxes = [track.box for track in tracks]
+                _report_choice(name, "the one whose lips move most", "--driving-box", boxes)
+                has_face = True
+                yield shot, clip, tracks[0]
+            elif named is not None:
+                raise ValueError(NO_FACE.format(f"frame {shot[named]} of the clip"))
+        if not has_face:
+            hint = " If only some frames show it, name one with --reference-frame."
+            raise ValueError(NO_FACE.format("the clip") + hint)
+
+    def _find_named(self, shot: range) -> int | None:
+        """Return the index in a shot of the frame that the user has named, if it lies there."""
+        number = self._reference_frame
+        return number - shot.start if number is not None and number in shot else None
+
+    def _read(self, shot: range, indices: Sequence[int]) -> Iterator[Tensor]:
+        for frame in self._reader.read(shot[index] for index in indices if index < len(shot)):
+            yield self._to_tensor([frame])
 
 
 def _frame_heads(heads: Tensor, size: Sequence[int]) -> Crop:

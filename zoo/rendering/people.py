@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +18,7 @@ from components.rendering.bodies.driving import (
     ClipJoints,
     crop_poses,
     find_stage,
+    join_poses,
     retarget_clip,
     select_poses,
     to_known_pixels,
@@ -35,6 +37,7 @@ from zoo.rendering.canvas import Canvas
 from zoo.rendering.clip_files import iter_same_size, open_clip
 from zoo.rendering.display_aspect import Image
 from zoo.rendering.drawing import Drawing
+from zoo.rendering.shots import divide, find_shots
 from zoo.results.fingerprint import take_fingerprint
 from zoo.results.result_record import EarlierResult
 from zoo.results.tracks import Tracks
@@ -215,11 +218,6 @@ def retarget_dance(
             f"{reference_frame}."
         )
     _warn_of_gaps(xy, own_xy := to_known_pixels(pose)[0])
-    camera, is_own_scene = None, False
-    if dance.clip is not None:
-        camera, is_own_scene, xy = survey_scene(
-            dance.iter_frames(), xy, canvas.region, own_xy, dance.is_given, dance.fps
-        )
     sizes = dance.tracks.sizes
     if absolute and sizes is None:
         raise ValueError(
@@ -228,8 +226,28 @@ def retarget_dance(
         )
     # A frame of unknown size is taken to be so large that nobody leaves it.
     width, height = (2 * np.nanmax(np.abs(xy), axis=(0, 1)) if sizes is None else sizes[0]).tolist()
-    clip = ClipJoints(xy, (width, height), dance.fps, camera, is_own_scene, reference_frame)
-    return retarget_clip(pose, clip, absolute)
+    if dance.clip is None:
+        clip = ClipJoints(xy, (width, height), dance.fps, home_frame=reference_frame)
+        return retarget_clip(pose, clip, absolute)
+    # In a shot without anybody, the last pose stays.
+    is_shown = np.isfinite(xy[:, NECK, 0])
+    starts = [
+        shot.start for shot in find_shots(dance.clip) if is_shown[shot.start : shot.stop].any()
+    ]
+    frames, poses = dance.iter_frames(), []
+    for shot in divide(len(xy), starts):
+        own = islice(frames, len(shot))
+        camera, is_own_scene, joints = survey_scene(
+            own, xy[shot.start : shot.stop], canvas.region, own_xy, dance.is_given, dance.fps
+        )
+        home = (
+            None
+            if reference_frame is None or reference_frame not in shot
+            else reference_frame - shot.start
+        )
+        clip = ClipJoints(joints, (width, height), dance.fps, camera, is_own_scene, home)
+        poses.append(retarget_clip(pose, clip, absolute))
+    return join_poses(poses)
 
 
 def iter_drawn(

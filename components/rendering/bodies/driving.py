@@ -218,7 +218,7 @@ def select_poses(poses: Landmarks, rows: slice) -> Landmarks:
 
 
 def join_poses(poses: Sequence[Landmarks]) -> Landmarks:
-    """Return single poses as a batch, without their heatmaps."""
+    """Return some poses as one batch, without their heatmaps."""
     extra = {name: torch.cat([pose.extra[name] for pose in poses]) for name in poses[0].extra}
     xy, score = (torch.cat([getattr(pose, name) for pose in poses]) for name in ("xy", "score"))
     return Landmarks(xy=xy, score=score, extra=extra)

@@ -1,10 +1,8 @@
 """Look through a clip before it drives a picture: which faces it has, and what each does.
 
-The *reference frame* is the one whose mouth and eyes are most like the picture's. Only changes from
-it are transferred, so it stands for the picture itself.
+A frame is rated as a reference by how much its mouth and eyes are like the picture's.
 """
 
-import math
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from statistics import median, pstdev
@@ -28,10 +26,9 @@ from components.rendering.portrait.face_finding import (
     mouth_weights,
 )
 from components.rendering.portrait.face_tracking import FaceTracker, TrackedFace
+from components.rendering.reference_choice import MAX_SPAN, choose_frame, spread_frames
 from registry.protocols import Encoder
 
-MAX_SPAN = 1500  # frames that are looked through, which is a minute of most videos
-MAX_SAMPLES = 75  # of these, in which the faces are tracked
 SEARCHED_FRAMES = (0, 1, 4, 12, 32, 80, 200, 500)  # a search takes seconds, so they thin out
 THUMBNAIL_SIZE = 32
 REST_FRAMES = 5  # at the start, in which the lips of a face at rest hardly move
@@ -59,7 +56,7 @@ class Clip(NamedTuple):
 
     Attributes:
         read: given ascending numbers, yields those frames (1, 3, H, W) that exist.
-        length: about the number of frames; 0 if it is unknown.
+        length: the number of frames.
     """
 
     read: Callable[[Sequence[int]], Iterator[Tensor]]
@@ -131,12 +128,11 @@ def survey_clip(
         box: the part of the frames in which to look for faces.
         start: the only frame in which to look for them.
     """
-    last = min(clip.length or MAX_SPAN, MAX_SPAN) - 1
+    last = min(clip.length, MAX_SPAN) - 1
     searched = sorted({*SEARCHED_FRAMES, last}) if start is None else [start]
     for first, frame in zip(searched, clip.read(searched)):
         if faces := list(search(frame, box)):
-            span = min(clip.length - first, MAX_SPAN) if clip.length > first else MAX_SPAN
-            spread = range(first, first + span, math.ceil(span / MAX_SAMPLES))
+            spread = spread_frames(range(first, clip.length))
             numbers = sorted({*range(first, first + REST_FRAMES), *spread})
             break
     else:
@@ -152,10 +148,9 @@ def survey_clip(
 
 
 class Reference(NamedTuple):
-    """The index of a clip's reference frame, its pixels (1, 3, H, W), and its face."""
+    """The index of a clip's reference frame, and its face."""
 
     number: int
-    frame: Tensor
     face: Face
 
 
@@ -174,29 +169,29 @@ def choose_reference(
 
     def describe(sample: Sample, frame: Tensor) -> Reference:
         if sample is track.samples[0]:
-            return Reference(sample.number, frame, track.face)
+            return Reference(sample.number, track.face)
         features = encode(encoder, frame, windows.compose(sample.head, face_window(frame)))
         points = track.face.points
         points = points - warp(sample.flow[None], points[None, None])[0, :, 0].T
         moved = replace(track.face, head=sample.head, points=points, features=features)
-        return Reference(sample.number, frame, moved)
+        return Reference(sample.number, moved)
 
     def rate(reference: Reference) -> float:
         mouth = likeness(face, reference.face, mouth_weights)
         rating = (1 - EYE_SHARE) * mouth + EYE_SHARE * eyes[reference.number]
         rating += SYMMETRY_WEIGHT * reference.face.symmetry(mouth_weights)
-        rating -= OPENING_COST * max(openings[reference.number], -MAX_CLOSING)
-        is_blink = eyes[reference.number] < max(eyes.values()) - MAX_EYE_DEFICIT
-        if prefer_first and reference.number == 0 and not is_blink:
-            rating += RESTING_FIRST_FRAME_BONUS if track.begins_at_rest() else FIRST_FRAME_BONUS
-        return rating
+        return rating - OPENING_COST * max(openings[reference.number], -MAX_CLOSING)
 
     candidates = _pick_candidates(track.samples)
     openings = {sample.number: track.opening(sample) for sample in candidates}
     frames = clip.read([sample.number for sample in candidates])
-    references = list(map(describe, candidates, frames))
-    eyes = {each.number: likeness(face, each.face, eye_weights) for each in references}
-    return max(references, key=rate)
+    references = {each.number: each for each in map(describe, candidates, frames)}
+    eyes = {number: likeness(face, each.face, eye_weights) for number, each in references.items()}
+    bonus = 0.0
+    if prefer_first and 0 in eyes and eyes[0] >= max(eyes.values()) - MAX_EYE_DEFICIT:  # no blink
+        bonus = RESTING_FIRST_FRAME_BONUS if track.begins_at_rest() else FIRST_FRAME_BONUS
+    ratings = {number: rate(each) for number, each in references.items()}
+    return references[choose_frame(ratings, 0, bonus)]
 
 
 def likeness(face: Face, other: Face, region: Region) -> float:

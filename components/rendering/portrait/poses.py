@@ -78,6 +78,10 @@ class ClipDriver:
         self._frames_behind = 0
         self.problems = dict.fromkeys(CONSEQUENCES, 0)
 
+    def count_after(self, earlier: ClipDriver) -> None:
+        """Go on counting the frames and the problems of the driver of the shot before."""
+        self._number, self.problems = earlier._number, earlier.problems
+
     def __call__(self, frames: Tensor) -> Landmarks:
         """Return the poses of frames (T, 3, H, W); ``extra`` has what ``HeadWarper`` takes."""
         poses = [self._follow(frame) for frame in frames.split(1)]

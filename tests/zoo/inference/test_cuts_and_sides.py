@@ -1,4 +1,4 @@
-"""A cut ends every track of a person, whose left and right stay the same until then."""
+"""A cut ends every track, and a person's left and right stay the same until then."""
 
 import cv2
 import numpy as np
@@ -8,14 +8,15 @@ import zoo
 from components.data.media.frame import Frame
 from components.data.media.recording import Recording
 from components.data.media.video_writer import write_video
+from components.data.tracking.motion.cuts import CutDetector
 from registry.findings import collect_findings
 from registry.instances import Identities, Instances
 from tests.support.tiny.colour_animals import draw, make_model
 from zoo.inference import predictor
-from zoo.inference.chain.cuts import MAX_TRACKS, split_shots, track_shots
+from zoo.inference.chain.cuts import MAX_TRACKS, split_scenes, track_shots, watch_cuts
 from zoo.inference.chain.left_right import choose_sides
 from zoo.inference.chain.temporal_decoding import fuse_points
-from zoo.inference.people import PERSON
+from zoo.inference.people import ANIMAL, PERSON
 
 POSE = np.array([[74, 40], [46, 40]])
 
@@ -32,9 +33,9 @@ def film(*lengths):
     return list(np.repeat(shots, lengths, axis=0))
 
 
-@pytest.fixture
-def model(monkeypatch):
-    monkeypatch.setattr(predictor, "noun_of", lambda model: PERSON)
+@pytest.fixture(params=[PERSON, ANIMAL], ids=["person", "animal"])
+def model(request, monkeypatch):
+    monkeypatch.setattr(predictor, "noun_of", lambda model: request.param)
     model = make_model()
     model.keypoints["flip_pairs"] = []
     return model
@@ -42,7 +43,40 @@ def model(monkeypatch):
 
 def test_a_pan_or_a_change_of_exposure_is_no_cut():
     images = [scene(0), np.roll(scene(0), 10, axis=1), scene(0) // 2, scene(1), scene(1)]
-    assert [len(shot) for shot in split_shots([*map(Frame, images)])] == [3, 2]
+    frames = watch_cuts(map(Frame, images), CutDetector())
+    assert [len(list(scene)) for _, scene in split_scenes(frames)] == [3, 2]
+
+
+def find_cuts(images):
+    detector = CutDetector()
+    for image in images:
+        detector.update(image)
+    return detector.frames
+
+
+def test_a_hand_over_an_arena_is_no_cut_though_the_exposure_changes():
+    arena = 170 + scene(0) // 16 + np.random.default_rng(0).integers(0, 8, (96, 128, 1), np.uint8)
+    cv2.rectangle(arena, (6, 6), (121, 89), (150, 150, 150), 3)
+    covered = (0.8 * arena).astype(np.uint8)
+    cv2.line(covered, (140, 96), (60, 48), (60, 40, 30), 30)
+    for finger in range(4):
+        cv2.line(covered, (60, 48), (20, 12 + 22 * finger), (60, 40, 30), 8)
+    assert find_cuts([arena] * 8 + [covered] * 8 + [arena] * 8) == []
+
+
+def test_a_caption_and_a_logo_hide_no_cut():
+    images = film(8, 8)
+    for image in images:
+        cv2.putText(image, "The evening news", (4, 88), 0, 0.42, (255, 255, 255))
+        cv2.putText(image, "TV", (105, 12), 0, 0.4, (255, 255, 255))
+    assert find_cuts(images) == [8]
+
+
+def test_no_gap_is_filled_across_a_cut(model):
+    images = film(6, 6)
+    images[5], images[6] = scene(0), scene(1)
+    tracks = zoo.predict(model, images, fps=25, num_individuals=1, fill_gaps=4, flow_interval=1)
+    assert np.flatnonzero(np.isnan(tracks.xy[:, 0, 0, 0])).tolist() == [5, 6]
 
 
 @pytest.mark.parametrize("interval", [1, 8])
@@ -72,7 +106,10 @@ def test_a_resumed_run_knows_the_earlier_cuts(model, tmp_path):
     write_video(clip := tmp_path / "clip.mp4", film(5, 20), 25)
     for _ in range(2):
         result = predictor.Predictor(model).run(Recording(clip), "clip", {0: tmp_path / "a"})
-        assert np.isfinite(result.tracks.xy[:, :, 0, 0]).sum(axis=0).tolist() == [20, 5]
+        lengths = np.isfinite(result.tracks.xy[:, :, 0, 0]).sum(axis=0).tolist()
+        doubts = [each.frame for each in result.tracks.doubtful]
+        is_counted = predictor.noun_of(model) is ANIMAL  # then its number is used again
+        assert (lengths, doubts) == (([25], [5]) if is_counted else ([20, 5], []))
 
 
 def test_given_identities_outlast_cuts_and_a_long_film_reuses_numbers():

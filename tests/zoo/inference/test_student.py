@@ -69,6 +69,20 @@ def test_a_subject_that_returns_elsewhere_is_found_from_its_first_frame(model):
     assert findings["subject_not_seen"].values["places"] == "frames 4-24"
 
 
+def test_the_subject_is_searched_anew_after_a_cut(model):
+    def path(t):
+        return walk(t) if t < 3 else (200, 40) if t >= 23 else None
+
+    frames = draw(path, 25)
+    tiles = np.random.default_rng(0).integers(20, 110, (SIZE[1] // 10, SIZE[0] // 10, 1), np.uint8)
+    room = tiles.repeat(10, axis=0).repeat(10, axis=1)
+    frames[23:] = [np.where(disc(path(23))[..., None], frame, room) for frame in frames[23:]]
+    tracks, findings = predict(model, frames, fps=FPS)
+    assert findings["tracks_cut"].values["cuts"] == [23]
+    assert [(each.frame, each.reason) for each in tracks.doubtful] == [(23, "a cut")]
+    assert_on_eye(tracks.xy[:, 0], path, [0, 1, 2, 23, 24])
+
+
 @pytest.mark.parametrize("scene", ["another animal", "empty"])
 def test_what_is_not_its_subject_gets_no_points(model, scene):
     frames = draw(walk if scene == "another animal" else lambda t: None, 6, eye=lambda t: False)

@@ -29,7 +29,8 @@ from zoo.models.publishing import save as save_module
 from zoo.rendering.animate import iter_outputs
 from zoo.rendering.canvas import Canvas
 from zoo.rendering.drawing import Drawing
-from zoo.rendering.reference_frames import nearest_frame
+from zoo.rendering.reference_frames import compare_landmarks, find_references
+from zoo.rendering.shots import ShotReader
 
 SIDE = 32
 
@@ -173,7 +174,7 @@ def iter_animated_frames(pipeline, source, frames, initial, batch_size):
 
 
 def test_frames_come_and_go_in_batches():
-    """Of 40 frames never more exist than those of two batches of 4, and the best so far."""
+    """Of 40 frames never more exist than those of two batches of 4, and one more."""
     pipeline, source, frames, alive = tiny(), make_images(1, seed=1)[0], make_images(40), []
     assert (
         sum(1 for _ in iter_animated_frames(pipeline, source, counted(frames, alive), source, 4))
@@ -182,7 +183,10 @@ def test_frames_come_and_go_in_batches():
     assert len(alive) == 40
     assert max(alive) <= 8
     del alive[:]
-    assert nearest_frame(pipeline, frames[17], counted(frames, alive), 4)[0] == 17
+    compare = compare_landmarks(pipeline, Drawing(pipeline, "tiny"), frames[37], 4)
+    reader = ShotReader(lambda: counted(frames, alive), [range(40)])
+    [reference] = find_references([range(40)], reader, compare, prefer_first=False)
+    assert reference.number == 37
     assert len(alive) == 40
     assert max(alive) <= 9
 
@@ -253,7 +257,7 @@ def colours(path):
 def test_the_command_writes_videos_and_gifs(folder, command):
     code, text = command("run", "face.png", "talk.mp4", "--out", "new/out.mp4")
     assert code == 0, text
-    assert text == "new/out.mp4: 7 frames\n"
+    assert text.startswith("new/out.mp4: 7 frames\ntalk.mp4: the motion is relative to frame")
     assert colours("new/out.mp4").shape == (7, SIDE, SIDE, 3)
     assert video.VideoReader("new/out.mp4").fps == pytest.approx(10)
     assert [path.name for path in Path("new").iterdir()] == ["out.mp4"]
@@ -288,7 +292,7 @@ def test_the_driving_frames_may_be_a_folder_or_a_gif(folder, command):
     video_writer.write_gif("talk.gif", frames, fps=5)
     for driving in ("frames", "talk.gif"):
         code, text = command("run", "face.png", driving, "--out", "out.gif", "--side-by-side")
-        assert (code, text) == (0, "out.gif: 4 frames\n")
+        assert (code, text.splitlines()[0]) == (0, "out.gif: 4 frames")
         shown = colours("out.gif")[:, :, SIDE : 2 * SIDE]
         for frame, own in zip(frames, shown):
             fitted = cv2.resize(frame[:, 4:44], (SIDE, SIDE), interpolation=cv2.INTER_AREA)
@@ -351,7 +355,8 @@ def test_the_sound_is_taken_over(folder, command):
     tone = ["-f", "lavfi", "-i", "sine=frequency=440:sample_rate=8000:duration=0.7"]
     words = [*ffmpeg, "-i", "talk.mp4", *tone, "-c:a", "pcm_s16le", "loud.mov"]
     subprocess.run(words, check=True)  # a codec that an .mp4 does not take
-    assert command("run", "face.png", "loud.mov", "--out", "out.mp4") == (0, "out.mp4: 7 frames\n")
+    words = ("run", "face.png", "loud.mov", "--out", "out.mp4", "--reference-frame", 0)
+    assert command(*words) == (0, "out.mp4: 7 frames\n")
     assert colours("out.mp4").shape == (7, SIDE, SIDE, 3)
     raw = ["-f", "s16le", "-ac", "1", "-ar", "8000", "-"]
     heard = subprocess.run([*ffmpeg, "-i", "out.mp4", *raw], check=True, capture_output=True)

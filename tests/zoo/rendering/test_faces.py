@@ -125,6 +125,21 @@ def test_the_reference_is_the_frame_that_is_like_the_picture(run):
 
 
 @pytest.mark.slow
+def test_after_a_cut_the_face_is_found_anew(run):
+    def shot(seed, **state):
+        room = np.random.default_rng(seed).integers(0, 90, (8, 24, 1)) + 120 * seed
+        frame = room.repeat(16, axis=0).repeat(16, axis=1).repeat(3, axis=2)
+        side = SIDE * 2 * seed
+        frame[:, side : side + SIDE] = face(**state) if seed else face(**state) // (2, 1, 1)
+        return frame
+
+    clip = [shot(0), shot(0, mouth=0.8), shot(1, mouth=0.8), shot(1), shot(1)]
+    frames, said = run(face(), clip)
+    assert "0 of 5 frames could not be followed" in said
+    assert is_open(frames) == [False, True, True, False, False]
+
+
+@pytest.mark.slow
 def test_a_named_reference_frame_gives_the_picture_itself(run):
     frames, _ = run(face(), [face(), face(mouth=0.8)], "--reference-frame", 1)
     assert np.abs(frames[1] - face())[MOUTH].mean() < 4

@@ -227,6 +227,40 @@ def test_an_animation_has_the_size_of_the_picture(flags, heights, searched):
     assert sum(np.array_equal(frame, read_image("one.png")) for frame in searched) == 1
 
 
+def heights_of_eyes(frames):
+    """Return the heights (T, 2) of the red and the green eye."""
+    return [[np.argwhere(f[..., c] > 150)[:, 0].mean() + 0.5 for c in (0, 1)] for f in frames]
+
+
+def tilted(image, x, y):
+    return cv2.warpAffine(image, cv2.getRotationMatrix2D((x - 0.5, y - 0.5), 12, 1), (200, 120))
+
+
+def test_a_clip_that_begins_in_another_pose_is_relative_to_a_frame_like_the_picture():
+    level = scene((40, 60, 20))
+    clip = [tilted(level, 40, 60), level, level]
+    result = zoo.animate(make("spline"), "one.png", clip)
+    rise = 8 * np.sin(np.radians(12))
+    assert result.about["reference_frame"] in (1, 2)
+    expected = [[50 + rise, 50 - rise], [50, 50], [50, 50]]
+    np.testing.assert_allclose(heights_of_eyes(result), expected, atol=0.6)
+
+
+@pytest.mark.parametrize("options", [{}, {"reference_frame": 2}, {"absolute": True}])
+def test_the_motion_of_each_shot_counts_from_its_own_beginning(options):
+    def in_room(seed, head):
+        tiles = np.random.default_rng(seed).integers(
+            0, (40, 40, 190), (12, 20, 3)
+        ) + 30 * seed * np.array((1, 1, 0))
+        image = scene(head)
+        return np.where(image[..., 2:] > 200, image, tiles.repeat(10, axis=0).repeat(10, axis=1))
+
+    heads = [(0, (40, 30, 20)), (0, (40, 32, 20)), (1, (150, 80, 24)), (1, (150, 80, 24))]
+    clip = [in_room(*each).astype(np.uint8) for each in heads]
+    result = zoo.animate(make("spline"), "one.png", clip, **options)
+    np.testing.assert_allclose(np.mean(heights_of_eyes(result), 1), [50, 52, 50, 50], atol=0.6)
+
+
 def test_one_picture_is_forecast_at_its_size(monkeypatch, capsys):
     def sink(self, states, steps):
         return states + torch.arange(1, steps + 1)[:, None, None] * torch.tensor((0, 2 / 30))

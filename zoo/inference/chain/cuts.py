@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
-from itertools import chain, count, pairwise
+from itertools import chain, count, groupby, pairwise
 
 import numpy as np
 
@@ -14,18 +14,31 @@ MAX_TRACKS = 64  # a result holds each track in every frame, so a long film must
 REASON = "a cut"
 
 
+class OpeningFrame(Frame):
+    """A frame that shows another scene than the one before, so that no crop is carried into it."""
+
+    __slots__ = ()
+
+
 def watch_cuts(frames: Iterable[Frame], detector: CutDetector) -> Iterator[Frame]:
-    """Yield the frames of a clip as they are, and show each to a detector."""
+    """Show each frame of a clip to a detector, and yield it, if need be as an `OpeningFrame`."""
     for frame in frames:
-        detector.update(frame.image)
-        yield frame
+        yield OpeningFrame(*frame) if detector.update(frame.image) else frame
 
 
-def split_shots(frames: Sequence[Frame]) -> list[Sequence[Frame]]:
-    """Return the runs of consecutive frames that have no cut."""
-    detector = CutDetector()
-    frames = list(watch_cuts(frames, detector))
-    return [frames[start:stop] for start, stop in pairwise([0, *detector.frames, len(frames)])]
+def split_scenes(frames: Iterable[Frame]) -> Iterator[tuple[int, Iterator[Frame]]]:
+    """Yield each run of frames that `watch_cuts` has not divided, after its number.
+
+    Only a run that continues the frames before these has the number 0.
+    """
+    num_openings = 0
+
+    def count_openings(frame: Frame) -> int:
+        nonlocal num_openings
+        num_openings += isinstance(frame, OpeningFrame)
+        return num_openings
+
+    return groupby(frames, count_openings)
 
 
 def track_shots(

@@ -14,7 +14,7 @@ from registry.instances import Detections
 from registry.runtime.threads import is_thread_safe
 from zoo.inference.chain.appearance import describe
 from zoo.inference.chain.backend import Mapper, share_cores
-from zoo.inference.chain.cuts import split_shots
+from zoo.inference.chain.cuts import split_scenes
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.flow import carry_poses, near_poses
 from zoo.inference.chain.following import Follower
@@ -64,8 +64,8 @@ class Chain:
         region: all that it sees of a frame. Its estimates are still in pixels of the whole frame.
         flow_interval: above 1, the frames are consecutive, and optical flow carries the points
             between keyframes that are at most so far apart. It replaces the other two shortcuts.
-        films_people: whether the frames are consecutive ones of people. Such a video may have cuts,
-            and its left and right joints are easily confused.
+        films_people: whether the frames are consecutive ones of people, whose left and right joints
+            are easily confused.
     """
 
     detection: Locator
@@ -122,8 +122,7 @@ class Chain:
 
     def step(self, frames: Sequence[Frame]) -> Step:
         """Return the instances of a few frames, computed in this thread."""
-        shots = split_shots(frames) if self.films_people else [frames]
-        return join_steps([self._step_in_shot(shot) for shot in shots])
+        return join_steps([self._step_in_shot(list(shot)) for _, shot in split_scenes(frames)])
 
     def _step_in_shot(self, frames: Sequence[Frame]) -> Step:
         frames = self._cut(frames)

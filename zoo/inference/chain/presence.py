@@ -4,6 +4,8 @@ An instance is clear if its own score or that of its keypoints is high. A faint 
 clear one explains it: in a video the same animal just before or after, in an image one it touches.
 """
 
+from collections.abc import Sequence
+
 import numpy as np
 
 from registry.assignment import match
@@ -22,8 +24,10 @@ def is_clear(estimates: Estimates, thresholds: PredictThresholds) -> Array:
     return np.asarray(has_clear_pose | ~(estimates.scores < thresholds.min_presence))
 
 
-def find_present(estimates: Estimates, thresholds: PredictThresholds, is_video: bool) -> Array:
-    """Return which of the M instances of a clip (M,) are animals."""
+def find_present(
+    estimates: Estimates, thresholds: PredictThresholds, is_video: bool, cuts: Sequence[int] = ()
+) -> Array:
+    """Return which of the M instances of a clip (M,) are animals, each by its own shot."""
     is_present = is_clear(estimates, thresholds)
     if is_present.all():
         return is_present
@@ -39,7 +43,7 @@ def find_present(estimates: Estimates, thresholds: PredictThresholds, is_video: 
             is_present[rows] |= (distances < MAX_CONTACT_DISTANCE).any(axis=1)
         return is_present
     before, after = np.full((2, len(frames)), NO_LINK)
-    for t in np.union1d(faint_frames, faint_frames + 1):
+    for t in np.setdiff1d(np.union1d(faint_frames, faint_frames + 1), cuts):
         if 0 < t < len(estimates.counts):
             earlier, later = rows_of(t - 1), rows_of(t)
             distances = _distances(estimates, earlier, estimates, later)
@@ -47,8 +51,9 @@ def find_present(estimates: Estimates, thresholds: PredictThresholds, is_video: 
             earlier, later = earlier[pairs[0]], later[pairs[1]]
             after[earlier], before[later] = later, earlier
     faint = np.flatnonzero(~is_present)
-    since = _frames_to_clear(faint, before, frames == 0)
-    until = _frames_to_clear(faint[::-1], after, frames == len(estimates.counts) - 1)
+    starts = np.array([0, *cuts, len(estimates.counts)])
+    since = _frames_to_clear(faint, before, np.isin(frames, starts))
+    until = _frames_to_clear(faint[::-1], after, np.isin(frames + 1, starts))
     nearest = np.fmin(since, until)
     # An animal does not vanish and return in one place, however long it stays faint there.
     is_between = np.isfinite(nearest) & ~np.isnan(since + until)
@@ -79,7 +84,7 @@ class OnlinePresence:
 def _frames_to_clear(faint: Array, links: Array, is_at_end: Array) -> Array:
     """Return how many links (M,) lead from each instance to a clear one.
 
-    It is infinite if they lead to the end of the recording, and NaN if they break off. Each of the
+    It is infinite if they lead to the end of the shot, and NaN if they break off. Each of the
     rows ``faint`` comes after the one that it is linked to.
     """
     counts = np.zeros(len(links))

@@ -25,6 +25,11 @@ MIN_BRIGHTNESS_STEP = 4  # grey levels; two plain scenes differ in little else
 MAX_DETAIL_CORRELATION = 0.6  # before and after a cut, at the best shift
 DETAIL_BLUR = 4.0  # pixels of a thumbnail; many scenes share what is coarser, as sky over ground
 MAX_PAN = 6  # pixels of a thumbnail, by which the details are shifted
+NUM_CELLS = 12  # along each side of a thumbnail, in which its finest texture is compared
+MIN_TEXTURE = 0.5  # grey levels, as the root mean square in a cell
+MIN_CELL_CORRELATION = 0.7  # of a cell that shows the same as before
+MIN_KEPT_CELLS = 0.2  # of those with texture, if the camera's view is the same
+MIN_KEPT_ROWS = 2 / 3  # that have such a cell; captions and logos outlast a cut in fewer
 MIN_PHOTOGRAPH_CUTS = 0.5  # of the pairs of consecutive images; with more, they are no recording
 NUM_SAMPLED_PAIRS = 24
 THUMBNAIL_SIZE = 96  # leaves enough of a picture between wide bars
@@ -72,7 +77,8 @@ class CutDetector:
     """A cut is where most of a picture changes, and neither the camera nor the light explains that.
 
     The change must be sudden, unlike that in a fast pan, or else a dissolve or a fade, which is one
-    cut in its middle. Bars around the picture do not count.
+    cut in its middle. Bars around the picture do not count, and neither does something that covers
+    a part of a still camera's view.
     """
 
     def __init__(self) -> None:
@@ -95,8 +101,11 @@ class CutDetector:
                 covered.update(range(first, last + 1))
         return cuts
 
-    def update(self, frame: Array) -> None:
-        """Take the next frame, (H, W, 3) or (H, W) uint8."""
+    def update(self, frame: Array) -> bool:
+        """Take the next frame, (H, W, 3) or (H, W) uint8; return whether it shows another scene.
+
+        Only later frames tell whether that is a cut or a fast pan.
+        """
         number = len(self._steps)
         self._steps.append(0.0)
         thumbnail = expand_gray(resize_by_halving(frame, THUMBNAIL_SIZE, THUMBNAIL_SIZE))
@@ -111,13 +120,14 @@ class CutDetector:
                     self._changes.append(number)
             self._previous = moment, frame
         elif self._recent and self._recent[-1].contrast < MIN_DEVIATION:
-            return  # one blank frame stands for a pause of any length
+            return False  # one blank frame stands for a pause of any length
         self._recent.append(moment)
         for span in TRANSITION_SPANS:
             if span < len(self._recent) and number % max(span // TESTS_PER_SPAN, 1) == 0:
                 moments = [self._recent[-1 - age] for age in (span, span // 2, 0)]
                 if (error := _rate_transition(*moments)) is not None:
                     self._transitions.append(_Transition(error, *(m.number for m in moments)))
+        return number in self._changes[-1:]
 
     def is_repeat(self, t: int) -> bool:
         """Return whether a frame copies its predecessor amid motion, as at a raised frame rate."""
@@ -209,9 +219,9 @@ def _rate_transition(first: _Moment, middle: _Moment, last: _Moment) -> float | 
 def _changes_scene(earlier: _Moment, later: _Moment) -> bool:
     if not _is_touched(earlier, later):
         return False
+    pictures = _without_bars(earlier.thumbnail, later.thumbnail)
     details = [
-        resize_by_halving(image, DETAIL_SIZE, DETAIL_SIZE).astype(np.float32)
-        for image in _without_bars(earlier.thumbnail, later.thumbnail)
+        resize_by_halving(image, DETAIL_SIZE, DETAIL_SIZE).astype(np.float32) for image in pictures
     ]
     grays = (detail @ LUMA for detail in details)  # a camera may turn to gray
     size = LAYOUT_SIZE, LAYOUT_SIZE
@@ -220,6 +230,30 @@ def _changes_scene(earlier: _Moment, later: _Moment) -> bool:
         all(layout.std() >= MIN_DEVIATION for layout in layouts)
         and _changes_mostly(*layouts)
         and _correlate_details(*details) < MAX_DETAIL_CORRELATION
+        and not _keeps_view(*pictures)
+    )
+
+
+def _keeps_view(earlier: Array, later: Array) -> bool:
+    """Return whether fine texture stays in its place, as beside a hand or under another lamp."""
+
+    def find_texture(image: Array) -> Array:
+        gray = cv2.resize(image, (THUMBNAIL_SIZE, THUMBNAIL_SIZE)).astype(np.float32) @ LUMA
+        return np.asarray(gray - cv2.GaussianBlur(gray, (0, 0), 1.0))
+
+    def average_cells(image: Array) -> Array:
+        return cv2.resize(image, (NUM_CELLS, NUM_CELLS), interpolation=cv2.INTER_AREA)
+
+    first, second = find_texture(earlier), find_texture(later)
+    strengths = np.sqrt([average_cells(first**2), average_cells(second**2)])  # (2, n, n)
+    has_texture = strengths > MIN_TEXTURE
+    products = average_cells(first * second)
+    is_related = np.abs(products) > MIN_CELL_CORRELATION * strengths.prod(axis=0)
+    # As many cells match by chance as show the opposite of what they did.
+    kept_by_row = (np.sign(products) * (is_related & has_texture.all(axis=0))).sum(axis=1)
+    return bool(
+        kept_by_row.sum() >= MIN_KEPT_CELLS * has_texture.sum(axis=(1, 2)).min()
+        and (kept_by_row > 0).mean() >= MIN_KEPT_ROWS
     )
 
 
