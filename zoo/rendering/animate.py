@@ -231,7 +231,7 @@ def animate(
         whole = Drawing(model, ref, driving_box)
     if is_relative:
         check_length(video, reference_frame or 0, is_portrait)
-    shots = find_shots(video)
+    shots = find_shots(video.iter_readable())
 
     if crops_faces:
         face_finder, *_ = _load_fast(face_model or DEFAULT_FACE_MODEL, device)

@@ -39,6 +39,7 @@ from zoo.rendering.display_aspect import Image, resize, scale_to_height, shrink_
 from zoo.rendering.drawing import Drawing, draws_own_predictions, load_for_drawing
 from zoo.rendering.factorization import ALL_LAYERS, draw_panels, draw_rows
 from zoo.rendering.render import Render
+from zoo.rendering.shots import find_shots
 
 MAX_COLUMNS, ROW_HEIGHT = 8, 320  # of the picture of all layers; the most pixels
 FINAL_SECONDS = 0.8  # over which the frame rate at a clip's end is measured
@@ -122,10 +123,11 @@ def forecast(
         stride, least, most = model.choose_frames(fps)
         options |= {"fps": fps, "stride": stride}
     context, last, length = _read_context(video, drawing, most)
+    cut = find_shots(context)[-1].start
+    context = context[cut:]
     if len(context) < least:
-        raise ValueError(
-            f"'{name}' has {format_count(len(context), 'frame')}, but {ref} must see {least}."
-        )
+        count = format_count(len(context), "frame") + (" after its last cut" if cut else "")
+        raise ValueError(f"'{name}' has {count}, but {ref} must see {least}.")
     canvas = drawing.canvas(last)
     drawing.check([last], name)
 

@@ -230,10 +230,8 @@ def retarget_dance(
         clip = ClipJoints(xy, (width, height), dance.fps, home_frame=reference_frame)
         return retarget_clip(pose, clip, absolute)
     # In a shot without anybody, the last pose stays.
-    is_shown = np.isfinite(xy[:, NECK, 0])
-    starts = [
-        shot.start for shot in find_shots(dance.clip) if is_shown[shot.start : shot.stop].any()
-    ]
+    is_shown, shots = np.isfinite(xy[:, NECK, 0]), find_shots(dance.iter_frames())
+    starts = [shot.start for shot in shots if is_shown[shot.start : shot.stop].any()]
     frames, poses = dance.iter_frames(), []
     for shot in divide(len(xy), starts):
         own = islice(frames, len(shot))

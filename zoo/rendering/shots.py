@@ -3,14 +3,14 @@
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice, pairwise
 
-from components.data.media.recording import Recording
 from components.data.tracking.motion.cuts import CutDetector, are_photographs
+from zoo.rendering.display_aspect import Image
 
 
-def find_shots(video: Recording) -> list[range]:
-    """Return the runs of readable frames between the cuts of a video."""
+def find_shots(frames: Iterable[Image]) -> list[range]:
+    """Return the runs of frames between the cuts of a video."""
     detector, length = CutDetector(), 0
-    for frame in video.iter_readable():
+    for frame in frames:
         detector.update(frame)
         length += 1
     cuts = detector.frames

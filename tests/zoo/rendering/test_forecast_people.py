@@ -74,6 +74,13 @@ def test_a_walker_keeps_the_pace_of_the_last_frames(clips, source, tmp_path, mon
     assert reader.timestamps()[-1] == pytest.approx(1, abs=0.01)
 
 
+def test_what_lies_before_a_cut_is_not_continued(clips):
+    other = np.random.default_rng(0).integers(0, 256, (8, 12, 3), np.uint8)
+    clip = [*clips["draw_walker"](0, SIZE, 8, 25), cv2.resize(other, SIZE)]
+    with pytest.raises(ValueError, match="has 1 frame after its last cut"):
+        zoo.forecast("forecast-people", clip, fps=25)
+
+
 def test_a_zoom_goes_on_and_a_person_who_enters_walks_in(clips):
     model, texture = zoo.load("forecast-people"), np.random.default_rng(0).normal(0, 40, (48, 48))
     picture = clips["draw_person"](0, 192, 1)[0] + cv2.resize(texture, (192, 192))[..., None]
