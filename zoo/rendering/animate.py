@@ -293,6 +293,7 @@ def animate(
         for run, (_, number, found) in zip(runs, references):
             frame, initial = (None, None) if number is None else next(reader.read([number]))
             if is_portrait:
+                assert frame is not None
                 driver = model.make_face_driver(
                     drawing.to_tensor([picture]), faces.face, drawing.to_tensor([frame]), found
                 )
