@@ -110,6 +110,9 @@ class Instances:
         return Instances(*poses, self.fps, appearance, anchors)
 
 
+CUT_REASON = "a cut"  # of a `PossibleIdSwitch` at the first frame of a new shot
+
+
 @dataclass(frozen=True, slots=True)
 class PossibleIdSwitch:
     """A moment at which a tracker may have confused individuals.

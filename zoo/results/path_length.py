@@ -27,7 +27,7 @@ def measure_steps(path: Array, times: Array, is_resumed: Array, length: float) -
     Args:
         path: (S, 2) its places in pixels.
         times: (S,) their increasing times, in any unit.
-        is_resumed: (S - 1,) bool, the steps across a pause of the recording, which count as 0.
+        is_resumed: (S - 1,) bool, the steps across a pause or a cut, which count as 0.
         length: of the animal in pixels; infinite if it is unknown.
     """
     if len(path) < 2:

@@ -12,6 +12,7 @@ import cv2
 import numpy as np
 
 from components.data.formats.regions import ANYWHERE, Region, select_zones
+from registry.instances import CUT_REASON
 from registry.type_aliases import Array
 from zoo.results.body_centre import find_centres
 from zoo.results.frame_durations import FrameDurations, find_durations
@@ -146,7 +147,9 @@ def _find_presences(
     centres, length = find_centres(tracks, individual)
     seen = np.flatnonzero(np.isfinite(centres[:, 0]))
     path = centres[seen]
-    ways = None if tracks.may_be_unrelated else _measure_ways(path, seen, durations, length)
+    ways = None
+    if not tracks.may_be_unrelated:
+        ways = _measure_ways(path, seen, durations, _number_shots(tracks)[seen], length)
     name = tracks.individuals[individual] if tracks.individuals else str(individual + 1)
     region = None if tracks.regions is None else tracks.regions.region_of(individual)
     owner = name, "" if region is None else region.name
@@ -161,14 +164,20 @@ def _find_presences(
         yield _Presence((*owner, zone.name), seen[is_inside], entries, own, scale)
 
 
+def _number_shots(tracks: TracksLike) -> Array:
+    """Return how many cuts (P,) precede each predicted frame, of those that a track outlasts."""
+    cuts = sorted(moment.frame for moment in tracks.doubtful if moment.reason == CUT_REASON)
+    return np.searchsorted(cuts, np.arange(len(tracks.xy))[tracks.predicted], side="right")
+
+
 def _measure_ways(
-    path: Array, seen: Array, durations: FrameDurations | None, length: float
+    path: Array, seen: Array, durations: FrameDurations | None, shots: Array, length: float
 ) -> Array:
     """Return the pixels (S,) that each sighting counts for: half of the step on either side."""
     pauses = np.zeros(len(seen)) if durations is None else durations.pauses[seen]
     has_times = durations is not None and (np.diff(durations.starts) > 0).all()
     times = durations.starts[seen] if durations is not None and has_times else seen
-    steps = measure_steps(path, times, np.diff(pauses) > 0, length)
+    steps = measure_steps(path, times, (np.diff(pauses) > 0) | (np.diff(shots) > 0), length)
     return np.asarray((np.r_[0, steps] + np.r_[steps, 0])[: len(path)] / 2)
 
 

@@ -11,6 +11,7 @@ import pytest
 
 from components.data.formats.frame_names import FrameNames
 from components.data.formats.regions import parse_regions
+from registry.instances import PossibleIdSwitch
 from tests.support.cases import for_each
 from zoo.results.crossings import find_crossings
 from zoo.results.doubtful_frames import find_doubts
@@ -112,6 +113,14 @@ def test_a_pause_is_neither_time_nor_distance_but_a_lower_rate_is():
     assert [row["start_s"] for row in paused.measure_zones(60)] == [0, 600] * 2
     slower = replace(tracks, times=np.r_[np.arange(10) / 10, 1 + 2 * np.arange(10)])
     assert by_zone(slower, "seconds")["anywhere"] == [pytest.approx(21)]
+
+
+@pytest.mark.parametrize("step", [1, 3])
+def test_the_jump_at_a_cut_is_no_distance(step):
+    tracks = replace(walk([50] * 10 + [150] * 10), predicted_frames=np.arange(0, 20, step))
+    assert by_zone(tracks, "distance_px")["anywhere"] == [pytest.approx(100)]
+    cut = replace(tracks, doubtful=[PossibleIdSwitch(10 if step == 1 else 12, (0,), "a cut")])
+    assert by_zone(cut, "distance_px")["anywhere"] == [0]
 
 
 def test_every_seventh_frame_does_not_outlast_the_recording():

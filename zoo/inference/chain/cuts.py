@@ -8,10 +8,9 @@ import numpy as np
 
 from components.data.media.frame import Frame
 from components.data.tracking.motion.cuts import CutDetector
-from registry.instances import Identities, Instances, PossibleIdSwitch
+from registry.instances import CUT_REASON, Identities, Instances, PossibleIdSwitch
 
 MAX_TRACKS = 64  # a result holds each track in every frame, so a long film must reuse their numbers
-REASON = "a cut"
 
 
 class OpeningFrame(Frame):
@@ -77,7 +76,7 @@ def track_shots(
         individuals[start:stop] = [numbers.get(each, -1) for each in found.individuals.tolist()]
         if start:
             reused = (set(numbers.values()) & used) - anchored
-            at_cuts += [PossibleIdSwitch(cut, (number,), REASON) for number in sorted(reused)]
+            at_cuts += [PossibleIdSwitch(cut, (number,), CUT_REASON) for number in sorted(reused)]
         used.update(numbers.values())
         for moment in found.possible_switches:
             if concerned := tuple(numbers[each] for each in moment.individuals if each in numbers):
