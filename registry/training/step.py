@@ -126,7 +126,7 @@ class TrainModule(BaseModel):  # type: ignore[misc]
         self.uses_cuda_graphs = cuda_graphs
         # Inductor's vectorized CPU kernels are off. In torch 2.16, a reduction that is tiled in two
         # dimensions stores whole vectors, and so writes beyond an output that is shorter than one.
-        inductor = {"triton.cudagraphs": cuda_graphs, "cpp.simdlen": 1}
+        inductor: dict[str, Any] = {"triton.cudagraphs": cuda_graphs, "cpp.simdlen": 1}
         self._compiled_losses = torch.compile(self.compute_losses, options=inductor, **options)
 
     def train_step(self, data: Any, optim_wrapper: OptimWrapper) -> dict[str, Tensor]:

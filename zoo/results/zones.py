@@ -167,7 +167,8 @@ def _find_presences(
 def _number_shots(tracks: TracksLike) -> Array:
     """Return how many cuts (P,) precede each predicted frame, of those that a track outlasts."""
     cuts = sorted(moment.frame for moment in tracks.doubtful if moment.reason == CUT_REASON)
-    return np.searchsorted(cuts, np.arange(len(tracks.xy))[tracks.predicted], side="right")
+    frames = np.arange(len(tracks.xy))[tracks.predicted]
+    return np.asarray(np.searchsorted(cuts, frames, side="right"))
 
 
 def _measure_ways(
