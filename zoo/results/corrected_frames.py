@@ -116,15 +116,26 @@ def apply_corrections(
         for n in range(tracks.xy.shape[1] * is_new):
             pose = poses.get(n, Pose({}, {}))
             # By these, the points of another model are recognised when it predicts again.
-            waiting = pose.decided.keys() - set(tracks.names)
+            waiting = pose.decided.keys() - _find_shared_names(pose, tracks.names)
             others = {name: point for name, point in pose.predicted.items() if name in waiting}
-            poses[n] = Pose(pose.decided, others | read_points(tracks, t, n))
+            poses[n] = Pose(pose.decided, read_points(tracks, t, n) | others)
         renumbered[key] = replace(corrections[key], poses=poses)
         for n, pose in poses.items():
+            shared = _find_shared_names(pose, tracks.names)
             for name, xy in pose.decided.items():
-                if n < tracks.xy.shape[1] and name in tracks.names:
+                if n < tracks.xy.shape[1] and name in shared:
                     set_point(corrected, (t, n, tracks.names.index(name)), xy and (*xy, 1.0))
     return corrected, renumbered
+
+
+def _find_shared_names(pose: Pose, names: Sequence[str]) -> set[str]:
+    """Return the decided points of a pose that mean the same as the keypoints of these names.
+
+    A mouse's ``neck`` is not a person's. So names count only if at least half of the shorter list
+    agree, as they do after a user has added or removed points.
+    """
+    shared = pose.decided.keys() & set(names)
+    return shared if 2 * len(shared) >= min(len(pose.decided), len(names)) else set()
 
 
 def read_points(tracks: Tracks, t: int, individual: int) -> dict[str, Sequence[float]]:

@@ -21,6 +21,8 @@ def check_float_range(pictures: Any, name: str = "images") -> None:
         ValueError: they are on another scale, such as 0 to 255 or [-1, 1], or are not finite.
     """
     low, high = float(pictures.min()), float(pictures.max())
+    if math.isnan(low):
+        raise ValueError(f"{name} must have floats in [0, 1], but some are NaN.")
     if low >= -TOLERANCE and high <= 1 + TOLERANCE:
         return
     if low >= -MAX_OVERSHOOT and high <= 1 + MAX_OVERSHOOT:
@@ -38,4 +40,4 @@ def _advise(low: float, high: float) -> str:
         return "Divide by 255."
     if low >= -1 - TOLERANCE and high <= 1 + TOLERANCE:
         return "Undo the normalisation, such as to [-1, 1]: (images + 1) / 2."
-    return "Undo the normalisation (mean and std), and remove NaN and infinities, if any."
+    return "Undo the normalisation (mean and std), and remove infinities, if any."

@@ -78,7 +78,8 @@ def test_a_step_is_one_graph_with_the_eager_gradients(name, backend):
     with torch._dynamo.config.patch(error_on_recompile=True):
         found = take_steps(compiled, arrays, 3)
     scale = max(gradient.abs().max() for gradient in expected.values())
-    torch.testing.assert_close(found, expected, rtol=1e-6, atol=1e-8 * scale)
+    tolerance = 1e-5 if backend == "inductor" else 1e-8  # its kernels round float32 parts otherwise
+    torch.testing.assert_close(found, expected, rtol=1e-6, atol=tolerance * scale)
     torch.testing.assert_close(compiled.state_dict(), eager.state_dict())
 
 

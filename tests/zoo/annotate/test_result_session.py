@@ -24,6 +24,7 @@ from zoo.annotate.result_session import ResultSession
 from zoo.annotate.session import AnnotationSession
 from zoo.cli import main, web_server
 from zoo.inference.corrections import keep_corrected_frames
+from zoo.results.corrected_frames import CorrectedFrame, Pose, apply_corrections, frame_key
 from zoo.results.earlier_work import EarlierWork
 from zoo.results.output_folder import OutputFolder
 from zoo.results.tracks import Tracks
@@ -379,6 +380,21 @@ def test_the_points_of_another_model_wait_without_becoming_labels(truth):
     assert keep_corrected_frames(EarlierWork(Path("out")), "clip", truth).xy[5, 0, 0].tolist() == [
         3,
         4,
+    ]
+
+
+@pytest.mark.parametrize(
+    ("names", "expected"), [(["neck", "hip", "knee"], [50, 50]), (["neck", "snout", "ear"], [3, 4])]
+)
+def test_one_shared_name_does_not_make_another_skeleton_the_same(truth, names, expected):
+    xy = np.full((*truth.xy.shape[:2], 3, 2), 50.0)
+    other = replace(truth, xy=xy, names=names, scores=None, edges=())
+    pose = Pose({"neck": (3, 4), "snout": (5, 6), "tail": (7, 8)}, {})
+    corrections = {frame_key(truth, 5): CorrectedFrame({0: pose}, "")}
+    corrected, kept = apply_corrections(corrections, other, is_new=True)
+    assert corrected.xy[5, 0, 0].tolist() == expected
+    assert [each.decided for each in kept["000005"].poses.values() if each.decided] == [
+        pose.decided
     ]
 
 

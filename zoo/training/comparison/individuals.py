@@ -93,7 +93,7 @@ def describe_guess(clips: Sequence[str], held_out: Collection[str]) -> Finding:
     learned = {word for clip in words.keys() - set(held_out) for word in words[clip]}
     shared = (scored & learned) - set.intersection(*words.values())
     message = "this split follows the names of the clips, so an individual may be on both sides"
-    advice = ". To rule that out, list the individual of each clip in a file for --groups"
+    advice = ". To rule that out, list the individual of each clip for --groups, with a new --out"
     if names := sorted(word for word in shared if not word.isdecimal()):
         message += ", as these words are: {words}"
         return Finding("words_on_both_sides", message + advice, words=list_some(names))
