@@ -25,6 +25,7 @@ from registry.data import out_of_distribution
 from registry.data.feature_cache import use_feature_cache
 from registry.evaluation.results_table import format_results, summarize_results
 from registry.findings import Finding, as_finding, format_line
+from registry.framing import unwrap_node
 from registry.io.checkpoint import keep_rng_state
 from registry.roles import HOOKS
 from registry.runtime import shell
@@ -173,6 +174,8 @@ def summarize_setup(job: Any, start: int) -> Iterator[str]:
     else:
         yield f"training {job.work_dir} {span} on {describe_device(job.module.pipeline)}"
     yield f"  data: {'; '.join(data)}"
+    if "test" in job.data.optional and job.datasets("test") is not None:  # no option has named it
+        yield f"  scored on: {unwrap_node(job.data.test).get('root', 'data.test')}"
     num_processes = get_dist_info()[1]
     has_total = job.cfg["train"].get("total_batch_size") is not None
     if has_total or num_processes > 1 or settings.micro_batches > 1:
