@@ -124,10 +124,11 @@ class TrainModule(BaseModel):  # type: ignore[misc]
             options: further arguments of ``torch.compile``.
         """
         self.uses_cuda_graphs = cuda_graphs
-        # Inductor's vectorized CPU kernels are off. In torch 2.16, a reduction that is tiled in two
-        # dimensions stores whole vectors, and so writes beyond an output that is shorter than one.
-        inductor: dict[str, Any] = {"triton.cudagraphs": cuda_graphs, "cpp.simdlen": 1}
-        self._compiled_losses = torch.compile(self.compute_losses, options=inductor, **options)
+        from registry.training.compilation import compile_step  # Inductor is slow to import
+
+        self._compiled_losses = compile_step(
+            self.compute_losses, cuda_graphs=cuda_graphs, **options
+        )
 
     def train_step(self, data: Any, optim_wrapper: OptimWrapper) -> dict[str, Tensor]:
         """Forward, sum, backward, step, as in mmengine's distributed wrapper."""
