@@ -86,8 +86,10 @@ class Diagnostics:
         rows = [i for i in range(len(step.detections)) if first_frame + i in self._to_check]
         if rows and step.first_pass is not None:
             # If the rows of a batch are not the frames, one crop stands for the step.
+            # It also stands for the frames after a cut, where the first batch ends.
             are_frames = not detection.is_top_down and self._chain.flow_interval == 1
-            self.ood_remarks += self._check(step.first_pass, rows if are_frames else [0])
+            in_batch = [i for i in rows if are_frames and i < len(step.first_pass.images)]
+            self.ood_remarks += self._check(step.first_pass, in_batch or [0])
         if step.first_pass is not None and not self._has_several_faces:
             self._has_several_faces = self._shows_several_faces(step.first_pass, rows)
 

@@ -19,7 +19,8 @@ def find_cut_off(found: Estimates, sizes: Array | None) -> Array:
     """
     is_shown = found.keypoint_scores >= ABSENT_SCORE
     shares, is_cut_off = is_shown.mean(axis=1), np.zeros_like(is_shown)
-    is_recognised = (shares >= MIN_SHOWN_SHARE) & (is_shown.sum(axis=1) > 1)  # one point is no pose
+    min_count = min(2, is_shown.shape[1] // 2)  # one point is no pose, unless the model has few
+    is_recognised = (shares >= MIN_SHOWN_SHARE) & (is_shown.sum(axis=1) >= min_count)
     rows = np.flatnonzero(is_recognised & (shares < 1))
     if sizes is not None and len(rows):
         xy = np.where(is_shown[rows, :, None], found.xy[rows], np.nan)
