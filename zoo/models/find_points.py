@@ -2,7 +2,7 @@
 
 import pkgutil
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 from torch import Tensor
@@ -19,8 +19,7 @@ from registry.image_size import as_pair
 from zoo.models.given_images import iter_batches
 from zoo.models.preprocess import Preprocess, PreprocessedImages
 
-if TYPE_CHECKING:
-    from zoo.models.model import Model
+Model = Any  # a `zoo.Model`, whose ``forward`` imports this module
 
 
 def find_points(model: Model, images: Any) -> Tensor:

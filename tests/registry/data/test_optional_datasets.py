@@ -167,4 +167,4 @@ def test_every_video_config_starts_from_one_clip_alone(path, tmp_path, monkeypat
         metrics, notes = applicable_metrics(build_metrics(one), datasets)
         assert metrics == {}
         assert notes == [f"no scores: {datasets.absence('test')}"]
-        assert "no scores: there is no data/" in notes[0]
+        assert "no scores: no frames for a score are named" in notes[0]
