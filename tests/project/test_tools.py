@@ -415,7 +415,9 @@ def test_predict_on_an_image_a_folder_and_a_video(run, tmp_path):
     done = call(*command("predict", *words, "--batch-size", 2))
     assert done.returncode == 0, done.stderr
     assert "\r" not in done.stderr
-    assert f"{out}/clip_landmarks.csv: 5 frames, 15 landmarks" in done.stderr.splitlines()
+    assert f"{out}/one_landmarks.csv: 1 frame, 15 landmarks" in done.stderr.splitlines()
+    # its frames are unrelated, so the line goes on to count the cuts as moments of doubt
+    assert f"{out}/clip_landmarks.csv: 5 frames, 15 landmarks; " in done.stderr
 
     (row,) = rows_of(out / "one_landmarks.csv")
     points = assert_row(row, work, "one.png", image)

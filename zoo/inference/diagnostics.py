@@ -71,8 +71,9 @@ class Diagnostics:
     def watch(self, steps: Iterable[Step], first_frame: int) -> Iterator[Estimates]:
         """Yield the estimates of each frame of some steps, which begin at this index of a clip."""
         for step in steps:
-            self._add(step, first_frame)
-            first_frame += len(step.estimates)
+            for shot in step.shots or [step]:
+                self._add(shot, first_frame)
+                first_frame += len(shot.estimates)
             yield from step.estimates
 
     def _add(self, step: Step, first_frame: int) -> None:
@@ -86,10 +87,8 @@ class Diagnostics:
         rows = [i for i in range(len(step.detections)) if first_frame + i in self._to_check]
         if rows and step.first_pass is not None:
             # If the rows of a batch are not the frames, one crop stands for the step.
-            # It also stands for the frames after a cut, where the first batch ends.
             are_frames = not detection.is_top_down and self._chain.flow_interval == 1
-            in_batch = [i for i in rows if are_frames and i < len(step.first_pass.images)]
-            self.ood_remarks += self._check(step.first_pass, in_batch or [0])
+            self.ood_remarks += self._check(step.first_pass, rows if are_frames else [0])
         if step.first_pass is not None and not self._has_several_faces:
             self._has_several_faces = self._shows_several_faces(step.first_pass, rows)
 

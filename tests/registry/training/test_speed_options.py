@@ -54,7 +54,7 @@ def test_float32_turns_tf32_off_within_its_block():
 def test_a_run_compiles_its_losses_too(tmp_path, monkeypatch):
     graphs = []
 
-    def record(graph, _):
+    def record(graph, _, options):
         graphs.append(graph.print_readable(print_output=False))
         return graph
 

@@ -41,11 +41,13 @@ class Step(NamedTuple):
         estimates: the instances of each frame.
         detections: all detections of each frame, also those that were not kept.
         first_pass: the first batch of crops with its landmarks; None if nothing was detected.
+        shots: if cuts divide the frames, the step of each shot, which has a first batch of its own.
     """
 
     estimates: list[Estimates]
     detections: list[Detections]
     first_pass: ForwardPass | None
+    shots: Sequence[Step] = ()
 
 
 @dataclass(frozen=True)
@@ -122,7 +124,8 @@ class Chain:
 
     def step(self, frames: Sequence[Frame]) -> Step:
         """Return the instances of a few frames, computed in this thread."""
-        return join_steps([self._step_in_shot(list(shot)) for _, shot in split_scenes(frames)])
+        shots = [self._step_in_shot(list(shot)) for _, shot in split_scenes(frames)]
+        return join_steps(shots)._replace(shots=shots if len(shots) > 1 else ())
 
     def _step_in_shot(self, frames: Sequence[Frame]) -> Step:
         frames = self._cut(frames)
