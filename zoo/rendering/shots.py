@@ -27,8 +27,8 @@ def divide(length: int, starts: Sequence[int]) -> list[range]:
 class ShotReader[T]:
     """Reads the frames of one shot after the other, each several times.
 
-    A pass goes on where one has stopped in an earlier shot, so that a video of many shots is not
-    decoded from its beginning for each.
+    Each read reuses an iterator that stopped in an earlier shot, so that a video of many shots is
+    not decoded from its beginning for each.
 
     Args:
         iter_frames: returns a new iterator over all frames.
@@ -57,7 +57,7 @@ class ShotReader[T]:
                 self._paused.append((position, frames))
 
     def _resume(self, number: int) -> tuple[int, Iterator[T]]:
-        """Return the pass that is nearest before a frame, or else a new one."""
+        """Return the paused iterator that is nearest before a frame, or else a new one."""
         usable = [paused for paused in self._paused if paused[0] <= number]
         if not usable:
             return 0, self._iter_frames()

@@ -109,7 +109,8 @@ def test_tensors_that_do_not_fit(model, batch, change, text):
 
 
 def test_a_render_that_overshoots_a_little_is_an_image(model, batch):
-    model.predict(batch * 1.1 - 0.05)
+    found, expected = (model.predict(each).landmarks.xy for each in (batch * 1.1 - 0.05, batch))
+    torch.testing.assert_close(found, expected, atol=0.1, rtol=0)
 
 
 @pytest.mark.parametrize(
