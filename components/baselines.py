@@ -9,8 +9,8 @@ import numpy as np
 from torch import Tensor
 
 from components.data.media.image_spool import ImageSpool
-from components.data.tracking.motion.point_tracking import track_or_hold
-from components.data.tracking.motion.windows import remove_specks
+from components.data.motion.point_tracking import track_or_hold
+from components.data.motion.windows import remove_specks
 from components.ops.stats.aggregate import clip_name, split_frame_number
 from components.ops.stats.ridge import (
     MAX_FIT_FRAMES,

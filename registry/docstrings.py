@@ -17,6 +17,7 @@ from typing import Any, Literal, NamedTuple, Union, get_args, get_origin
 
 from registry import plugins
 from registry.errors import ConfigError, prefix_errors
+from registry.part_locations import find_part_module
 from registry.roles import ROLES
 from registry.signatures import read_signature
 from registry.typecheck import get_constructor_hints
@@ -74,7 +75,8 @@ def read_component_doc(name: str) -> ComponentDoc:
     """
     entries = plugins.find_entry_points(name)
     if not entries:
-        file = plugins.find_module_file(f"components.{name.replace('/', '.')}")
+        module = find_part_module(name)
+        file = plugins.find_module_file(module) if module else None
         if file is None:
             raise ConfigError(f"there is no component '{name}'.")
         return _read_class_doc(name, file, None)

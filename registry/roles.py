@@ -1,6 +1,7 @@
 """One registry per role; a component's name is the path of the file that defines it.
 
-``type="encoders/unet"`` is ``components/encoders/unet.py``. Looking up a name imports
+``type="encoders/unet"`` is ``components/encoders/unet.py``. The parts of the two applications lie
+below ``zoo/tracking/parts`` and ``zoo/drawing/parts`` in the same way. Looking up a name imports
 that file; names with a third part (``encoders/acme/convnext``) come from plugins. As in mmengine,
 the name of a class works too. The registries are flat: no parents, no scope switching, no dotted
 import paths.
@@ -8,43 +9,23 @@ import paths.
 
 import importlib
 import importlib.util
-import pkgutil
-from pathlib import Path
 from typing import Any
 
 from mmengine.registry import Registry
 
 from registry import plugins
 from registry.errors import ConfigError, did_you_mean, explain_system_libraries
+from registry.part_locations import check_origin, find_part_module, find_part_modules
 from registry.protocols import role_defaults
 
-
-def _check_components_package() -> None:
-    """Check that ``import components`` finds the package installed beside this one.
-
-    Raises:
-        ImportError: another file of that name is first on ``sys.path``, or the package is missing.
-    """
-    expected = Path(__file__).resolve().parents[1] / "components" / "__init__.py"
-    spec = importlib.util.find_spec("components")
-    if spec is None or not expected.is_file():
-        raise ImportError(f"keypoint-zoo is incomplete: {expected} is missing. Reinstall it.")
-    actual = Path(spec.origin or next(iter(spec.submodule_search_locations or ()))).resolve()
-    if actual != expected:
-        raise ImportError(
-            f"{actual} shadows {expected} of keypoint-zoo: 'import components' finds it first. "
-            "Rename it, or run Python from another folder."
-        )
-
-
-_check_components_package()
+check_origin("components")
 
 
 class Role(Registry):  # type: ignore[misc]
-    """The registry of one role, filled lazily from ``components/<role>/`` and from plugins.
+    """The registry of one role, filled lazily from the folders of that name and from plugins.
 
     Args:
-        folder: role name; also the folder below ``components`` and the first part of every name.
+        folder: role name; also the name of its folders, and the first part of every name.
     """
 
     def __init__(self, folder: str) -> None:
@@ -59,9 +40,7 @@ class Role(Registry):  # type: ignore[misc]
 
     def built_in(self) -> list[str]:
         """Return the names of the built-in components."""
-        package = importlib.util.find_spec(f"components.{self.name}")
-        files = pkgutil.iter_modules(package.submodule_search_locations) if package else ()
-        return [f"{self.name}/{file.name}" for file in files if file.name[0] != "_"]
+        return list(find_part_modules(self.name))
 
     def class_names(self) -> list[str]:
         """Return the names without a role: those of users' classes, and of the built-in ones."""
@@ -99,8 +78,9 @@ class Role(Registry):  # type: ignore[misc]
                 raise ConfigError(
                     f"there is no {self.singular} '{key}'.{did_you_mean(key, self.names())}"
                 )
-            if key.count("/") == 1:
-                importlib.import_module(f"components.{key.replace('/', '.')}")
+            if module := find_part_module(key):
+                check_origin(module.partition(".")[0])
+                importlib.import_module(module)
             else:
                 try:
                     plugins.load_component(key)
@@ -131,8 +111,8 @@ class Role(Registry):  # type: ignore[misc]
             raise ConfigError(f"'{label}' cannot be registered: it is not a class.")
         names = [module_name] if isinstance(module_name, str) else module_name or ()
         for name in names:
-            module_path = f"components.{name.replace('/', '.')}"
-            if module.__module__ != module_path and name in self.built_in():
+            module_path = find_part_modules(self.name).get(name)
+            if module_path and module.__module__ != module_path:
                 raise ConfigError(
                     f"'{name}' cannot be registered by {module.__module__}: it is {module_path}."
                 )

@@ -6,7 +6,7 @@ pixel at the top left covers the box (0, 0, 1, 1).
 
 import math
 import zlib
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
@@ -20,7 +20,19 @@ Box = tuple[float, float, float, float]
 PROMPT_FORMS = "X,Y or LEFT,TOP,WIDTH,HEIGHT in pixels, with @FRAME for another frame than 0"
 UNKNOWN = "object"  # the class of a subject that no detector has named
 GIVEN_MASKS = "given masks"  # the supervision of the user's own files
+OTHER_FACES = "has_other_faces"  # key of a (B,) bool tensor in ``Landmarks.extra``
 NO_MASK = -1  # in all pixels of the training mask of a frame that has none
+
+# The finders by the names that prepared sets and packages record.
+TRACKED_FINDER = "detectors/tracked"  # for short recordings
+STUDENT_FINDER = "detectors/student"  # the default, which passes short recordings to TRACKED_FINDER
+LABEL_FREE_FINDER = "detectors/auto"  # also that of a model which records none
+MOTION_FINDER = "detectors/motion"
+FILE_FINDER = "detectors/mask_files"
+POINTING_HINT = (
+    "To choose the subject, add --subject X,Y: a pixel on it in the first frame, or X,Y@FRAME."
+)
+PREPARE_AGAIN_HINT = "To give --subject, prepare the recording again with another --out."
 
 
 @dataclass(frozen=True, slots=True)
@@ -233,3 +245,8 @@ def describe_supervision(sources: Sequence[str]) -> list[Finding]:
         )
     names = ", ".join(sources)
     return [Finding("supervised_masks", message, "info", sources=names)] if sources else []
+
+
+def has_training_masks(finding: Mapping[str, Any]) -> bool:
+    """Return whether a stored clip has masks to learn from; motion masks lack the resting parts."""
+    return not finding.get("rough_masks", True)

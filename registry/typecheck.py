@@ -23,6 +23,7 @@ from registry.limits import (
     MAX_LAYERS,
     MAX_WORKERS,
 )
+from registry.part_locations import is_shipped_module
 from registry.protocols import get_role
 from registry.signatures import read_signature
 
@@ -70,7 +71,7 @@ SHIPPED_MAXIMA = {
 
 def is_shipped(cls: Any) -> bool:
     """Return whether a class is part of this library, and so bound by its conventions."""
-    return str(cls.__module__).startswith(("components.", "registry."))
+    return is_shipped_module(str(cls.__module__))
 
 
 def get_constructor_hints(cls: Any) -> dict[str, Any]:

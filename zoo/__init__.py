@@ -48,71 +48,97 @@ from zoo.package.schema import LIBRARY_VERSION as _LIBRARY_VERSION  # noqa: E402
 if TYPE_CHECKING:
     from registry.findings import KeypointZooWarning as KeypointZooWarning
     from registry.runtime.precision import use_precision as use_precision
-    from zoo.distillation.distill import distill as distill
+    from zoo.dispatch.evaluate import evaluate as evaluate
+    from zoo.dispatch.train import train as train
+    from zoo.drawing.animate import AnimationResult as AnimationResult
+    from zoo.drawing.animate import animate as animate
+    from zoo.drawing.edit import PictureLayers as PictureLayers
+    from zoo.drawing.edit import edit as edit
+    from zoo.drawing.edit import layers as layers
+    from zoo.drawing.forecast import ForecastResult as ForecastResult
+    from zoo.drawing.forecast import forecast as forecast
+    from zoo.drawing.render import Render as Render
+    from zoo.drawing.swap import swap as swap
     from zoo.errors import ZooError as ZooError
-    from zoo.evaluation.scores import evaluate as evaluate
-    from zoo.fewshot.fit import fit as fit
-    from zoo.inference.live import LivePredictor as LivePredictor
-    from zoo.inference.predict import predict as predict
-    from zoo.inference.predict import predict_recordings as predict_recordings
+    from zoo.evaluation.scores import Scores as Scores
+    from zoo.hub.upload import PushResult as PushResult
     from zoo.models.doctor import doctor as doctor
+    from zoo.models.export import ExportResult as ExportResult
     from zoo.models.export import export as export
+    from zoo.models.info import ModelInfo as ModelInfo
     from zoo.models.info import info as info
     from zoo.models.load import build as build
     from zoo.models.load import load as load
     from zoo.models.model import Model as Model
     from zoo.models.publishing.publish import push as push
     from zoo.models.publishing.save import save as save
+    from zoo.models.pull import PullResult as PullResult
     from zoo.models.pull import pull as pull
+    from zoo.models.verify import VerifyResult as VerifyResult
     from zoo.models.verify import verify as verify
-    from zoo.rendering.animate import animate as animate
-    from zoo.rendering.edit import edit as edit
-    from zoo.rendering.edit import layers as layers
-    from zoo.rendering.forecast import forecast as forecast
-    from zoo.rendering.render import Render as Render
-    from zoo.rendering.swap import swap as swap
-    from zoo.results.masks import Masks as Masks
-    from zoo.results.tracks import Tracks as Tracks
+    from zoo.tracking.distillation.distill import distill as distill
+    from zoo.tracking.evaluation.instance_scores import score_instances as score_instances
+    from zoo.tracking.fewshot.fit import FitResult as FitResult
+    from zoo.tracking.fewshot.fit import fit as fit
+    from zoo.tracking.inference.live import LivePredictor as LivePredictor
+    from zoo.tracking.inference.predict import predict as predict
+    from zoo.tracking.inference.predict import predict_recordings as predict_recordings
+    from zoo.tracking.results.masks import Masks as Masks
+    from zoo.tracking.results.tracks import Tracks as Tracks
+    from zoo.tracking.training.prepare import PreparedSet as PreparedSet
+    from zoo.tracking.training.prepare import prepare as prepare
+    from zoo.training.compare import CompareResult as CompareResult
     from zoo.training.compare import compare as compare
     from zoo.training.initial_weights import initial_weights as initial_weights
-    from zoo.training.prepare import PreparedSet as PreparedSet
-    from zoo.training.prepare import prepare as prepare
-    from zoo.training.train import train as train
+    from zoo.training.train import TrainResult as TrainResult
 
 __version__ = _LIBRARY_VERSION
 
 # public name -> the module that defines it, imported on first use
 _LAZY_IMPORTS = {
+    "AnimationResult": "zoo.drawing.animate",
+    "CompareResult": "zoo.training.compare",
+    "ExportResult": "zoo.models.export",
+    "FitResult": "zoo.tracking.fewshot.fit",
+    "ForecastResult": "zoo.drawing.forecast",
     "KeypointZooWarning": "registry.findings",
-    "LivePredictor": "zoo.inference.live",
-    "Masks": "zoo.results.masks",
+    "LivePredictor": "zoo.tracking.inference.live",
+    "Masks": "zoo.tracking.results.masks",
     "Model": "zoo.models.model",
-    "PreparedSet": "zoo.training.prepare",
-    "Render": "zoo.rendering.render",
-    "Tracks": "zoo.results.tracks",
+    "ModelInfo": "zoo.models.info",
+    "PictureLayers": "zoo.drawing.edit",
+    "PreparedSet": "zoo.tracking.training.prepare",
+    "PullResult": "zoo.models.pull",
+    "PushResult": "zoo.hub.upload",
+    "Render": "zoo.drawing.render",
+    "Scores": "zoo.evaluation.scores",
+    "Tracks": "zoo.tracking.results.tracks",
+    "TrainResult": "zoo.training.train",
+    "VerifyResult": "zoo.models.verify",
     "ZooError": "zoo.errors",
-    "animate": "zoo.rendering.animate",
+    "animate": "zoo.drawing.animate",
     "build": "zoo.models.load",
     "compare": "zoo.training.compare",
-    "distill": "zoo.distillation.distill",
+    "distill": "zoo.tracking.distillation.distill",
     "doctor": "zoo.models.doctor",
-    "edit": "zoo.rendering.edit",
-    "evaluate": "zoo.evaluation.scores",
+    "edit": "zoo.drawing.edit",
+    "evaluate": "zoo.dispatch.evaluate",
     "export": "zoo.models.export",
-    "fit": "zoo.fewshot.fit",
-    "forecast": "zoo.rendering.forecast",
+    "fit": "zoo.tracking.fewshot.fit",
+    "forecast": "zoo.drawing.forecast",
     "info": "zoo.models.info",
     "initial_weights": "zoo.training.initial_weights",
-    "layers": "zoo.rendering.edit",
+    "layers": "zoo.drawing.edit",
     "load": "zoo.models.load",
-    "predict": "zoo.inference.predict",
-    "predict_recordings": "zoo.inference.predict",
-    "prepare": "zoo.training.prepare",
+    "predict": "zoo.tracking.inference.predict",
+    "predict_recordings": "zoo.tracking.inference.predict",
+    "prepare": "zoo.tracking.training.prepare",
     "pull": "zoo.models.pull",
     "push": "zoo.models.publishing.publish",
     "save": "zoo.models.publishing.save",
-    "swap": "zoo.rendering.swap",
-    "train": "zoo.training.train",
+    "score_instances": "zoo.tracking.evaluation.instance_scores",
+    "swap": "zoo.drawing.swap",
+    "train": "zoo.dispatch.train",
     "use_precision": "registry.runtime.precision",
     "verify": "zoo.models.verify",
 }

@@ -10,16 +10,15 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
-from components.data.store.training_masks import has_training_masks
-from components.data.tracking.motion.cuts import are_photographs, sample_cuts
-from components.data.tracking.motion.keyframe_choice import MAX_KEYFRAME_STEP, FrameId
-from components.data.tracking.motion.point_tracker import (
+from components.data.motion.cuts import are_photographs, sample_cuts
+from components.data.motion.keyframe_choice import MAX_KEYFRAME_STEP, FrameId
+from components.data.motion.point_tracker import (
     GRID_SIZE,
     Transition,
     link_frames,
     mask_to_grid,
 )
-from components.data.tracking.motion.track_discovery import discover_tracks
+from components.data.motion.track_discovery import discover_tracks
 from components.data.wrapped_frames import read_rgb
 from components.ops.stats.patch_features import MIN_FOREGROUND
 from components.ops.warp import warp
@@ -28,6 +27,7 @@ from registry.contract import as_encoding, need
 from registry.data.loader import collate, to_batch
 from registry.errors import ConfigError
 from registry.runtime.progress import track_progress
+from registry.subjects import has_training_masks
 from registry.type_aliases import Array
 
 NUM_SEGMENT_POINTS = 9  # at which a limb is compared with the mask

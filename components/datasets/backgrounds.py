@@ -9,15 +9,14 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from components.data.store.training_masks import has_training_masks
-from components.data.tracking.motion.background import median_image
+from components.data.motion.background import median_image
 from components.data.wrapped_frames import read_extra, read_rgb
 from components.datasets.frames import Frames
 from registry.data.map_style import MapStyleDataset
 from registry.errors import prefix_errors
 from registry.protocols import ClipDataset, Encoder
 from registry.roles import DATASETS
-from registry.subjects import NO_MASK
+from registry.subjects import NO_MASK, has_training_masks
 from registry.type_aliases import Array
 
 if TYPE_CHECKING:

@@ -9,6 +9,7 @@ from typing import Any
 import cv2
 import numpy as np
 
+from components.data.lru import lru_get
 from components.data.synthetic.arguments import check_choices, check_range
 from components.data.synthetic.clips import SPLITS, GeneratedClips, SceneFrame
 from components.data.synthetic.figures.drawing import Placed
@@ -17,7 +18,6 @@ from components.data.synthetic.figures.posing import forward_kinematics
 from components.data.synthetic.figures.scenes import Scene, Setting
 from components.data.synthetic.figures.skeleton import LEFT, RIGHT, SHIPPED, Skeleton, read_skeleton
 from components.data.synthetic.figures.up_axis import AXES
-from components.data.tracking.motion.background import lru_get
 from components.ops.pixel_coordinates import from_pixel
 from components.visualization.text import title_strip
 from registry.conditions import only_with

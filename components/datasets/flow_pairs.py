@@ -10,15 +10,15 @@ import cv2
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.synthetic.arguments import check_minima
-from components.data.tracking.motion.background import lru_get
-from components.data.tracking.motion.optical_flow import (
+from components.data.lru import lru_get
+from components.data.motion.optical_flow import (
     FlowCache,
     cache_description,
     dis_flow,
     downsample_flow,
     partner_frame,
 )
+from components.data.synthetic.arguments import check_minima
 from components.data.wrapped_frames import read_extra, read_rgb
 from registry.data.map_style import MapStyleDataset
 from registry.protocols import ClipDataset, FlowEstimator
@@ -172,7 +172,7 @@ class FlowPairs(MapStyleDataset):
         if not callable(self._flow):
             return dis_flow(target, source)
         # lazy: this imports torch, which DIS does without
-        from components.data.tracking.motion.precompute_flow import estimate_flows
+        from components.data.motion.precompute_flow import estimate_flows
 
         return next(estimate_flows(self._flow, "cpu", [(target, source)]))
 

@@ -7,13 +7,14 @@ from typing import Any, Literal
 
 import numpy as np
 
+from components.data.lru import lru_get
 from components.data.media.resize import Crop
+from components.data.motion.background import Background, estimate_clip_background
 from components.data.sources.file_frames import FileFrames
 from components.data.store.reader import STORE_FILE, FrameStore, is_prepared, prepare_hint
 from components.data.store.training_masks import TrainingMasks
 from components.data.store.view_direction import is_seen_from_above
 from components.data.synthetic.arguments import check_choices
-from components.data.tracking.motion.background import Background, estimate_clip_background, lru_get
 from registry.conditions import only_with
 from registry.data.map_style import MapStyleDataset
 from registry.findings import warn, with_origin

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from components.data.tracking.motion.keyframe_choice import choose_step, select_spans
+from components.data.motion.keyframe_choice import choose_step, select_spans
 from components.data.wrapped_frames import read_extra, read_rgb
 from registry.data.map_style import MapStyleDataset
 from registry.framing import unwrap_dataset

@@ -15,6 +15,8 @@ from typing import Any, NamedTuple
 import cv2
 import numpy as np
 
+from components.data.lru import lru_get
+from components.data.motion.background import Background, camera_path, estimate_clip_background
 from components.data.synthetic.arguments import check_choices
 from components.data.synthetic.clips import SPLITS, GeneratedClips
 from components.data.synthetic.puppets import (
@@ -25,12 +27,6 @@ from components.data.synthetic.puppets import (
     random_colour,
     to_fixed_point,
     with_mirrored_bones,
-)
-from components.data.tracking.motion.background import (
-    Background,
-    camera_path,
-    estimate_clip_background,
-    lru_get,
 )
 from components.ops.pixel_coordinates import from_pixel, to_pixel
 from registry.image_size import ImageSize, as_pair

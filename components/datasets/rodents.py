@@ -9,6 +9,7 @@ import numpy as np
 
 from components.data.formats.csv_tables import write_csv
 from components.data.formats.labels import VISIBLE, keypoint_indices, make_labels
+from components.data.lru import lru_get
 from components.data.media.video_writer import write_video
 from components.data.synthetic.arguments import check_choices, check_minima, check_range
 from components.data.synthetic.clips import SPLITS, GeneratedClips, SceneFrame
@@ -17,7 +18,6 @@ from components.data.synthetic.rodents.behaviour import FPS
 from components.data.synthetic.rodents.body import EDGES, KEYPOINT_NAMES
 from components.data.synthetic.rodents.coats import COATS
 from components.data.synthetic.rodents.scenes import Scene
-from components.data.tracking.motion.background import lru_get
 from components.ops.pixel_coordinates import from_pixel
 from registry.roles import DATASETS
 from registry.type_aliases import Array, PathLike

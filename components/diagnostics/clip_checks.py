@@ -10,9 +10,9 @@ from typing import Any
 import cv2
 import numpy as np
 
+from components.data.motion.cuts import are_photographs, is_cut, sample_cuts
 from components.data.sources.label_matching import strip_suffixes
 from components.data.store.reader import FrameStore
-from components.data.tracking.motion.cuts import are_photographs, is_cut, sample_cuts
 from components.diagnostics.data_summary import READ_ERRORS, list_used_clips, measure_sizes
 from components.training.fit_encoder import is_frames
 from registry.data.loader import evenly_spaced

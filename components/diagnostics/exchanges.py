@@ -13,14 +13,14 @@ import numpy as np
 import torch
 from scipy.ndimage import median_filter
 
-from components.data.tracking.motion.pair_tracking import (
+from components.data.motion.pair_tracking import (
     Peaks,
     count_meetings,
     measure_swing,
     track_pair,
 )
-from components.data.tracking.motion.partner_limbs import find_meeting_pairs
-from components.data.tracking.motion.point_tracker import mask_to_grid
+from components.data.motion.partner_limbs import find_meeting_pairs
+from components.data.motion.point_tracker import mask_to_grid
 from registry.type_aliases import Array
 
 NUM_FRAMES = 80  # that are checked

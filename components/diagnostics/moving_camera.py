@@ -6,14 +6,14 @@ from typing import Any
 import numpy as np
 import torch
 
-from components.data.store.training_masks import has_training_masks
-from components.data.tracking.motion.camera import MAX_STATIC_SHIFT, camera_motion, keeps_its_scene
-from components.data.tracking.motion.foreground import downscale
+from components.data.motion.camera import MAX_STATIC_SHIFT, camera_motion, keeps_its_scene
+from components.data.motion.foreground import downscale
 from components.training.fit_encoder import is_frames
 from registry.data.loader import LazyDatasets, collate, evenly_spaced, to_batch, training_items
 from registry.findings import Finding
 from registry.framing import unwrap_dataset
 from registry.roles import TRANSFORMS
+from registry.subjects import has_training_masks
 from registry.type_aliases import Array
 
 NUM_CAMERA_FRAMES = 7

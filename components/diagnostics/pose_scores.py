@@ -10,9 +10,8 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from components.data.store.training_masks import has_training_masks
-from components.data.tracking.motion.articulation import find_limbs
-from components.data.tracking.motion.point_tracker import Transition, link_frames
+from components.data.motion.articulation import find_limbs
+from components.data.motion.point_tracker import Transition, link_frames
 from components.data.wrapped_frames import read_rgb
 from components.diagnostics.exchanges import Exchange, choose_span, find_exchanges
 from components.diagnostics.landmarks import Foreground, measure_landmarks
@@ -20,6 +19,7 @@ from components.ops.pixel_coordinates import to_pixel
 from components.ops.warp import warp
 from registry.data.loader import collate, evenly_spaced, to_batch
 from registry.framing import unwrap_dataset
+from registry.subjects import has_training_masks
 from registry.type_aliases import Array
 from registry.typecheck import is_shipped
 

@@ -7,9 +7,9 @@ from typing import Any
 import cv2
 import numpy as np
 
+from components.data.motion.camera import MAX_STATIC_SHIFT, camera_motion
+from components.data.motion.foreground import MIN_CONTRAST, downscale
 from components.data.poses.placement import Placement
-from components.data.tracking.motion.camera import MAX_STATIC_SHIFT, camera_motion
-from components.data.tracking.motion.foreground import MIN_CONTRAST, downscale
 from components.diagnostics.clip_checks import MAX_STRETCH_RATIO
 from components.diagnostics.data_summary import READ_ERRORS
 from components.ops.pixel_coordinates import from_pixel

@@ -5,7 +5,6 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from components.data.tracking.subjects.find import POINTING_HINT, PREPARE_AGAIN_HINT
 from components.diagnostics.landmarks import measure_landmarks
 from components.diagnostics.moving_camera import PREPARE_HINT, moves_without_masks
 from components.diagnostics.pose_scores import FramePairs, PoseScores
@@ -20,6 +19,7 @@ from registry.evaluation.keypoint_names import get_names
 from registry.findings import Finding
 from registry.framing import unwrap_dataset
 from registry.io.start_weights import Weights, fits_weights, use_weights
+from registry.subjects import POINTING_HINT, PREPARE_AGAIN_HINT
 from registry.wording import format_count
 
 NUM_IMAGES = 24

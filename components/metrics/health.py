@@ -14,7 +14,6 @@ from components.baselines import (
     to_grayscale,
 )
 from components.data.media.grayscale import expand_gray
-from components.data.store.training_masks import has_training_masks
 from components.diagnostics.landmarks import (
     MASK_MARGIN,
     MOTION_MARGIN,
@@ -29,6 +28,7 @@ from registry.contract import Batch, Outputs, need
 from registry.findings import Finding
 from registry.framing import unwrap_dataset
 from registry.roles import METRICS
+from registry.subjects import has_training_masks
 from registry.type_aliases import Array
 
 MAX_FOREGROUND_FRACTION = 0.8  # if more of the pixels differ, the camera has moved

@@ -5,7 +5,7 @@ import torch
 from torch import Tensor, nn
 from torchvision.transforms.v2.functional import rgb_to_grayscale
 
-from components.data.tracking.motion.optical_flow import make_fine_flow
+from components.data.motion.optical_flow import make_fine_flow
 from components.ops.flow import to_contract
 from registry.roles import MOTIONS
 from registry.testing.example_inputs import Example

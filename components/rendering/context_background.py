@@ -7,14 +7,14 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
-from components.data.tracking.motion.camera import (
+from components.data.motion.camera import (
     MAX_STATIC_STEP,
     background_shift,
     estimate_alignment,
     typical_shift,
 )
-from components.data.tracking.motion.foreground import downscale
-from components.data.tracking.motion.moving_background import MovingBackground, View, widen_mask
+from components.data.motion.foreground import downscale
+from components.data.motion.moving_background import MovingBackground, View, widen_mask
 from components.ops.backend.tracing import is_traced
 from components.ops.image.foreground_mask import dilate
 from components.ops.image.rescale import resize

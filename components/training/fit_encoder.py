@@ -7,7 +7,6 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from components.data.store.training_masks import has_training_masks
 from registry.contract import need
 from registry.data.loader import (
     RunCache,
@@ -22,6 +21,7 @@ from registry.errors import prefix_errors
 from registry.framing import unwrap_dataset
 from registry.roles import DATASETS, ENCODERS
 from registry.signatures import call_optional, find_method
+from registry.subjects import has_training_masks
 
 NUM_FIT_IMAGES = 128
 NUM_FIT_POSES = 1000

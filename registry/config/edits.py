@@ -9,6 +9,7 @@ from registry.composition.inferences import Inference, inference
 from registry.conditions import find_ineffective
 from registry.config.class_names import SECTION_ROLES
 from registry.errors import ConfigError
+from registry.part_locations import is_shipped_module
 from registry.typecheck import check_values, get_arguments
 
 NETWORK_ARGUMENTS = ("name", "weights")  # choose a backbone
@@ -144,7 +145,7 @@ def _drop_switched_off(cfg: dict[str, Any], edits: Sequence[Edit]) -> list[Infer
 def _find_uninherited(cls: Any, old: Mapping[str, Any]) -> list[str]:
     """Return the arguments that a new part takes, but not from the old one."""
     module = next(base for base in cls.__mro__ if "__init__" in vars(base)).__module__
-    name = module.removeprefix("components.").replace(".", "/")
+    name = "/".join(module.split(".")[-2:]) if is_shipped_module(module) else ""
     return [] if old["type"] in UNINHERITED_ARGUMENTS else UNINHERITED_ARGUMENTS.get(name, [])
 
 

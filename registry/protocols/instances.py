@@ -190,7 +190,7 @@ class SubjectFinder(Protocol):
         """Return the subjects of a recording.
 
         Args:
-            footage: a :class:`components.data.tracking.subjects.footage.Footage` of at least one
+            footage: a :class:`zoo.tracking.finders.subjects.footage.Footage` of at least one
             frame.
                 Each iteration over it yields the frames (H, W, 3) uint8 RGB.
 

@@ -19,6 +19,7 @@ from torch import nn
 
 from registry.build import build, find_role, protocol_mismatch, registered_name, resolve
 from registry.docstrings import get_docstring
+from registry.part_locations import find_part_module
 from registry.protocols import PROTOCOLS
 from registry.signatures import read_signature
 from registry.testing.assertions import check_step, passed_steps, require
@@ -141,10 +142,11 @@ def _is_built_in(name: str) -> bool:
 
 def find_style_problems(name: str, cls: Any) -> Iterator[str]:
     """Yield how a class departs from the conventions for names, constructors and docstrings."""
-    role, base_name = find_role(name, "check").name, name.split("/")[-1]
+    role = find_role(name, "check").name
+    base_name = name.split("/")[-1]
     if cls.__name__.lower() != base_name.replace("_", "").lower():
         yield f"the class {cls.__name__} must be named {base_name.title().replace('_', '')}"
-    if _is_built_in(name) and cls.__module__ != (module := f"components.{role}.{base_name}"):
+    if (module := find_part_module(name)) and cls.__module__ != module:
         yield f"it is in {cls.__module__}, not in {module}"
     has_constructor = cls.__init__ not in (nn.Module.__init__, object.__init__)
     for parameter in read_signature(cls).parameters.values() if has_constructor else ():

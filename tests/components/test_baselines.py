@@ -13,7 +13,7 @@ from components.baselines import (
     background_difference,
     describe_blob,
 )
-from components.data.tracking.motion.point_tracking import track_or_hold
+from components.data.motion.point_tracking import track_or_hold
 from components.ops.stats.ridge import PENALTIES, fit_by_visibility, fit_ridge
 from registry.contract import Batch
 

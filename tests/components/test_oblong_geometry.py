@@ -9,7 +9,6 @@ from components.datasets.backgrounds import Backgrounds
 from components.datasets.first_source import FirstSource
 from components.datasets.flow_pairs import FlowPairs
 from components.datasets.puppets import Puppets
-from components.datasets.self_training import SelfTraining
 from components.motions.dense_motion import local_motions
 from registry import ROLES
 from registry.build import build
@@ -18,6 +17,7 @@ from registry.data.loader import collate, sample_fixed, to_batch
 from registry.typecheck import is_shipped
 from tests.support.spots import PIXELS, POINTS, SIZE, draw_spots, find_spots, normalize, to_pixels
 from tests.support.tiny.component_arguments import EXAMPLES
+from zoo.tracking.parts.datasets.self_training import SelfTraining
 
 COUNT = 6
 SEEDS = torch.arange(COUNT)

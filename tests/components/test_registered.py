@@ -21,7 +21,7 @@ from registry.testing.checks import find_style_problems
 from registry.testing.instance_checks import NUM_FINDER_FRAMES
 from tests.project.test_configs import own_data
 from tests.support.cases import for_each
-from tests.support.paths import ROOT
+from tests.support.paths import PART_FILES, ROOT
 from tests.support.readers.bbc_pose import bbc_pose
 from tests.support.readers.celeba import celeba
 from tests.support.readers.deepfashion import deepfashion
@@ -32,11 +32,7 @@ from tests.support.tiny.component_arguments import (
 from tests.support.tiny.people import write_motion
 from tests.support.tiny.students import write_examples
 
-NAMES = sorted(
-    f"{role}/{file.stem}"
-    for role in ROLES
-    for file in (ROOT / "components" / role).glob("[!_]*.py")
-)
+NAMES = sorted(PART_FILES)
 # These have no small form, so their check is slow.
 LARGE = {"bottlenecks/keypoint_rcnn", "detectors/sam2"}
 
@@ -92,7 +88,9 @@ def write_files():
 
 @for_each("name", NAMES)
 def test_the_file_registers_its_path_and_nothing_else(name):
-    module = importlib.import_module(f"components.{name.replace('/', '.')}")
+    module = importlib.import_module(
+        ".".join(PART_FILES[name].relative_to(ROOT).with_suffix("").parts)
+    )
     registered = {
         key
         for role in ROLES.values()

@@ -14,7 +14,7 @@ from tests.project.test_configs import QUICK, data, small  # noqa: F401  data is
 from tests.support.paths import ROOT
 from tests.support.runs import read_losses, write_config
 from tests.support.tiny.walking_animal import NAMES, annotated, prepare_walk
-from tests.zoo.fewshot.test_fit import TINY_ARGS
+from tests.zoo.tracking.fewshot.test_fit import TINY_ARGS
 from zoo.cli import main
 
 pytestmark = pytest.mark.gpu

@@ -13,13 +13,13 @@ import torch
 from torch import Tensor, nn
 
 from components.metrics.embedding_distance import EmbeddingDistance
-from components.metrics.keypoint_distance import KeypointDistance
 from components.metrics.lpips import lpips_network
 from components.ops.image.quality import psnr, ssim
 from registry import build
 from registry.config.loader import load_config
 from registry.config.sections import parse_section
 from registry.contract import Batch, Encoding, Landmarks, Outputs
+from zoo.tracking.parts.metrics.keypoint_distance import KeypointDistance
 
 LANDMARKS = 10
 RNG = np.random.default_rng(0)

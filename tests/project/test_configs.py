@@ -21,7 +21,6 @@ import zoo
 from components.data.sources.native_datasets import SPLITS
 from components.data.store.writer import prepare
 from components.data.synthetic.figures.skeleton import read_skeleton
-from components.readers.video import Video
 from registry import load_config
 from registry.build import build, build_model, check_arguments, resolve, without_pretrained
 from registry.config.inheritance import ConfigFile
@@ -40,6 +39,7 @@ from tests.support.runs import start_job
 from tests.support.tiny.people import shrink_people, write_motion, write_poses
 from tests.support.tiny.students import write_examples, write_masked_set
 from zoo.catalog import index
+from zoo.tracking.parts.readers.video import Video
 
 CONFIGS = sorted((ROOT / "configs").glob("*.py"))
 WIDTHS = ("width", "critic_width", "image_critic_width", "motion_width", "regressor_width")

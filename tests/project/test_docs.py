@@ -34,7 +34,7 @@ from registry.signatures import read_signature
 from tests.support.cases import for_each, sweep
 from tests.support.hub_server import serve
 from tests.support.hub_state import ALICE
-from tests.support.paths import ROOT
+from tests.support.paths import PART_FILES, ROOT
 from tests.support.platforms import posix_only
 from tests.support.tiny.discovery import BACKBONE
 from zoo.cli import main
@@ -491,8 +491,7 @@ def test_what_is_named_exists(page):
         assert name in CONFIGS, f"{page_id(page)}: {name}"
     roles = "|".join(registry.ROLES)
     for name in re.findall(rf"`((?:{roles})/\w+)`", text):
-        file = ROOT / f"components/{name}.py"
-        assert file.is_file() or name == "encoders/tiny", f"{page_id(page)}: {name}"
+        assert name in PART_FILES or name == "encoders/tiny", f"{page_id(page)}: {name}"
 
 
 def test_every_baseline_is_explained():

@@ -1,11 +1,14 @@
 """Who may import whom, and which calls belong to one file: read from the source, nothing is run."""
 
 import ast
+import subprocess
+import sysconfig
 from functools import cache
+from pathlib import Path
 
+import grimp
 import pytest
 
-from tests.support.cases import for_each
 from tests.support.paths import ROOT
 
 LAYERS = ("registry", "components", "zoo", "tools")
@@ -64,101 +67,19 @@ def test_all_layers_are_looked_at():
     assert len(FILES) > 60
 
 
-@pytest.mark.slow
-@for_each("file", FILES)
-def test_nothing_imports_to_the_right(file):
-    own = LAYERS.index(file.split("/")[0])
-    for module in imports(parsed(file)):
-        top = module.split(".")[0]
-        assert top not in LAYERS or LAYERS.index(top) <= own, f"{file} imports {module}"
-        assert top not in ("tests", "configs"), f"{file} imports {module}"
+def test_the_layers_of_pyproject_hold():
+    command = [Path(sysconfig.get_path("scripts"), "lint-imports"), "--no-cache"]
+    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, encoding="utf-8")
+    assert result.returncode == 0, result.stdout + result.stderr
+    assert " kept, 0 broken" in result.stdout
 
 
-# Within a package, a row imports only from itself and from earlier rows. "" is the row of the
-# modules that lie directly in the package.
-ROWS = {
-    "registry": [
-        "",
-        "runtime",
-        "io",
-        "composition",
-        "config",
-        "data",
-        "evaluation",
-        "training",
-        "testing",
-    ],
-    "components/data": [
-        "media",
-        "binary",
-        "formats",
-        "tracking",
-        "sources",
-        "store",
-        "poses",
-        "synthetic",
-        "",
-    ],
-    "components/data/tracking": ["", "motion", "subjects", "students"],
-    "zoo": [
-        *("", "package", "catalog", "hub", "models", "convert", "results"),
-        *("inference", "rendering", "evaluation", "reports", "training", "distillation"),
-        *("fewshot", "annotate", "cli", "commands"),
-    ],
-}
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("package", ROWS)
-def test_rows_import_only_from_earlier_rows(package):
-    rows, prefix = ROWS[package], package.split("/")
-
-    def row(parts):
-        name = parts[len(prefix)] if len(parts) > len(prefix) else None
-        return -1 if name in (None, "migrations") else rows.index(name if name in rows else "")
-
-    folders = {file.parent.name for file in (ROOT / package).glob("*/__init__.py")}
-    assert folders - {"migrations", "bundled", "protocols"} == set(rows) - {""}
-    entry_points = (f"{package}/__init__.py", f"{package}/__main__.py")
-    for file, tree in trees():
-        if not file.startswith(f"{package}/") or "/migrations/" in file or file in entry_points:
-            continue
-        for module in imports(tree):
-            parts = module.split(".")
-            if parts[: len(prefix)] == prefix:
-                assert row(parts) <= row(file.split("/")), f"{file} imports {module}"
-
-
-@pytest.mark.slow
-def test_loading_a_model_does_not_depend_on_publishing():
-    for file, tree in trees():
-        if file.startswith("zoo/models/") and "/publishing/" not in file:
-            assert not [m for m in imports(tree) if m.startswith("zoo.models.publishing")], file
-
-
-@pytest.mark.slow
-def test_components_of_one_role_do_not_import_another_role():
-    # parts are put together by configs; what several need lies in these
-    shared = {"ops", "layers", "data", "visualization", "baselines"}
-    shared |= {"base_pipeline", "diagnostics", "rendering", "training", "wiring"}
-    for file, tree in trees():
-        parts = file.split("/")
-        if parts[0] != "components" or len(parts) < 3:
-            continue
-        for module in imports(tree):
-            top, _, rest = module.partition(".")
-            role = rest.split(".")[0]
-            if top == "components" and role:
-                allowed = shared if parts[1] in shared else shared | {parts[1]}
-                assert role in allowed, f"{file} imports {module}"
-
-
-def test_ops_know_no_registry_and_no_layers():
-    for file, tree in trees():
-        if file.startswith("components/ops/"):
-            modules = [m for m in imports(tree) if m.split(".")[0] in LAYERS]
-            allowed = ("components.ops", "registry.findings")
-            assert all(m.startswith(allowed) for m in modules), f"{file}: {modules}"
+def test_the_papers_main_pipeline_depends_on_few_files():
+    graph = grimp.build_graph("registry", "components", "zoo", cache_dir=None)
+    needed = graph.find_upstream_modules("components.pipelines.reconstruction")
+    assert "registry.contract" in needed
+    assert not [name for name in needed if name.startswith("components.data.formats")]
+    assert len(needed) <= 80
 
 
 @pytest.mark.slow
@@ -166,7 +87,7 @@ def test_one_file_samples_images():
     samplers = {"grid_sample", "remap", "map_coordinates"}
     assert files_that(lambda tree: samplers & set(names(tree))) == {
         "components/ops/warp.py",
-        "components/data/tracking/motion/moving_background.py",  # datasets run without torch
+        "components/data/motion/moving_background.py",  # datasets run without torch
     }
 
 
@@ -215,13 +136,6 @@ def test_one_file_knows_the_runner_of_mmengine():
         "registry/training/engine/mmengine_runner.py",
         "registry/training/loop.py",
     }
-
-
-def test_datasets_do_not_import_torch():
-    for file, tree in trees():
-        if file.startswith("components/datasets/"):
-            tops = {module.split(".")[0] for module in imports(tree)}
-            assert not tops & {"torch", "torchvision"}, file
 
 
 def test_the_rules_see_what_they_forbid():

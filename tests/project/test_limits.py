@@ -140,7 +140,7 @@ def test_a_model_refuses_to_forecast_one_frame_more():
 
 
 def test_a_grid_of_too_many_pixels_is_refused(inputs, tmp_path, monkeypatch, capsys):
-    monkeypatch.setattr("zoo.rendering.swap.MAX_IMAGE_PIXELS", 768 * 768 - 1)
+    monkeypatch.setattr("zoo.drawing.swap.MAX_IMAGE_PIXELS", 768 * 768 - 1)
     photos, out = [str(inputs / "photo.png")] * 2, tmp_path / "grid.png"
     assert main(["swap", "fomm-puppets", *photos, "--out", str(out)]) == 2
     assert "limit of 589,823 pixels" in capsys.readouterr().err

@@ -22,7 +22,6 @@ from PIL import Image
 import zoo
 from components.data.media.video_writer import write_video
 from components.data.store.reader import FrameStore
-from components.data.tracking.students import rounds
 from components.encoders.pretrained import Pretrained
 from components.hooks import progress, summary
 from components.layers.instance_norm import InstanceNorm
@@ -37,7 +36,6 @@ from registry.runtime.workers import open_pool
 from registry.training.engine.mmengine_runner import wrap_distributed
 from registry.training.job import Job
 from registry.training.runner import train, train_and_evaluate
-from tests.components.data.tracking.subjects.test_tracked import install_stand_ins
 from tests.project.test_configs import QUICK, data, small  # noqa: F401  data is a fixture
 from tests.support.cases import sweep
 from tests.support.paths import ROOT
@@ -48,10 +46,12 @@ from tests.support.tiny import flow, students
 from tests.support.tiny.discovery import BACKBONE, write_photographs
 from tests.support.tiny.recordings import animal, floor, walk
 from tests.support.tiny.walking_animal import NAMES, annotated, page_points, prepare_walk
-from tests.zoo.distillation import test_student
-from tests.zoo.fewshot import test_detection, test_fit, test_student_recipe
-from zoo.annotate.session import AnnotationSession
+from tests.zoo.tracking.distillation import test_student
+from tests.zoo.tracking.fewshot import test_detection, test_fit, test_student_recipe
+from tests.zoo.tracking.finders.subjects.test_tracked import install_stand_ins
 from zoo.cli import main
+from zoo.tracking.annotate.session import AnnotationSession
+from zoo.tracking.finders.students import rounds
 
 pytestmark = pytest.mark.slow
 
@@ -618,7 +618,7 @@ def serve_page(patch, folder, requests, *words):
     patch.setattr("zoo.cli.web_server.create_server", lambda page, handler, port: handler)
     patch.setattr("zoo.cli.web_server.run_server", browse)
     tiny = partial(Pretrained, name="test_vit", weights="random", layers=(0,))
-    patch.setattr("zoo.annotate.suggestions.Pretrained", tiny)
+    patch.setattr("zoo.tracking.annotate.suggestions.Pretrained", tiny)
     command(patch, folder, *words)
     return answers
 
@@ -696,7 +696,7 @@ def with_mistake(patch, folder, target, mistake, *words):
         ),
         (
             "predict factorized-puppets photos --out",
-            "zoo.inference.chain.pose._to_numpy",
+            "zoo.tracking.inference.chain.pose._to_numpy",
             read_without_a_copy,
             "needs a tensor on the CPU",
         ),

@@ -8,12 +8,11 @@ import pytest
 import yaml
 
 import zoo
-from components.data.tracking.motion.precompute_flow import prepare_flow
-from components.data.tracking.subjects.find import PREPARE_AGAIN_HINT
+from components.data.motion.precompute_flow import prepare_flow
 from registry import ConfigError, Finding
 from registry.evaluation.results_table import store_notes
 from registry.findings import collect_findings, warn, with_origin
-from registry.subjects import Subjects
+from registry.subjects import PREPARE_AGAIN_HINT, Subjects
 from tests.support.tiny.handheld import shot, write_frames
 from zoo.cli import main
 

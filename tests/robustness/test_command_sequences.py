@@ -20,10 +20,10 @@ from components.data.store.reader import FrameStore
 from registry.io import checkpoint
 from tests.support import processes
 from tests.support.tiny.colour_animals import draw, make_model, truth
-from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
-from zoo.results.result_files import ResultFiles
-from zoo.training.labels.label_table import labelled_instances
+from zoo.tracking.annotate.session import AnnotationSession
+from zoo.tracking.results.result_files import ResultFiles
+from zoo.tracking.training.labels.label_table import labelled_instances
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("short_summaries")]
 

@@ -33,8 +33,8 @@ from tests.support.tiny.colour_animals import draw, make_model, truth
 from zoo.cli import main
 from zoo.cli.app import COMMAND_NAMES, _module
 from zoo.cli.parser import Parser
-from zoo.inference import predict
-from zoo.results.result_files import ResultFiles
+from zoo.tracking.inference import predict
+from zoo.tracking.results.result_files import ResultFiles
 
 OK, REFUSED, PARTIAL = 0, 2, 7
 CONFIG = f"""{THREE_POINTS}

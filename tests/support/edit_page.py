@@ -9,7 +9,7 @@ import numpy as np
 
 from tests.support.browser import opened
 from zoo.cli.web_server import create_server
-from zoo.rendering.edit_page import PAGE, EditPage
+from zoo.drawing.edit_page import PAGE, EditPage
 
 WIDTH, HEIGHT = 1366, 768  # of a small laptop
 

@@ -6,9 +6,9 @@ import importlib
 import numpy as np
 import pytest
 
-from components.datasets.instance_patches import InstancePatches
 from tests.support.paths import ROOT
 from tests.support.readers import ibug_300w
+from zoo.tracking.parts.datasets.instance_patches import InstancePatches
 
 
 @pytest.fixture

@@ -14,10 +14,10 @@ from registry.config.input_size import check_shapes, get_image_size
 from registry.data.loader import sample_fixed
 from registry.errors import ConfigError
 from tests.support.spots import POINTS, SIZE, draw_spots, find_spots, to_pixels
+from zoo.drawing.animate import animate
+from zoo.drawing.forecast import forecast
+from zoo.drawing.swap import swap
 from zoo.models.publishing.package_run import package_run
-from zoo.rendering.animate import animate
-from zoo.rendering.forecast import forecast
-from zoo.rendering.swap import swap
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*unlike those that the model was trained on")
 

@@ -29,10 +29,10 @@ from PIL import Image
 
 from components.data.media.frame_iterators import iter_video_frames
 from components.visualization.landmarks import make_palette
-from zoo.annotate.serving import PAGE
-from zoo.annotate.session import AnnotationSession
 from zoo.cli import main as run_command
 from zoo.cli.web_server import create_server
+from zoo.tracking.annotate.serving import PAGE
+from zoo.tracking.annotate.session import AnnotationSession
 
 FIGURES = TUTORIALS / "figures"
 PLAN = Path(__file__).resolve().with_name("tutorial_plan.json")

@@ -23,7 +23,7 @@ from components.data.formats.detect_format import read_labels
 from components.data.media.video_writer import write_video
 from registry.type_aliases import Array
 from zoo.catalog.index_file import Score
-from zoo.fewshot.planning.schedule import PROPAGATED_FILE, TRIALS_DIR
+from zoo.tracking.fewshot.planning.schedule import PROPAGATED_FILE, TRIALS_DIR
 
 TUNING_CLIPS = (
     *("bear", "breakdance", "dance-jump", "dog"),

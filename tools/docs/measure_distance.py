@@ -8,7 +8,7 @@ from itertools import product
 import numpy as np
 
 from components.data.formats.frame_names import FrameNames
-from zoo.results.tracks import Tracks
+from zoo.tracking.results.tracks import Tracks
 
 SEEDS = range(1000, 1005)
 LENGTH = 60.0  # of the body, in pixels

@@ -14,7 +14,7 @@ import rodent_scores
 
 from registry.training.runner import train_and_evaluate
 from zoo.catalog.index import find_entry
-from zoo.training.recipe_training import train_recipe
+from zoo.tracking.training.recipe_training import train_recipe
 
 NOTES_FILE = "notes.md"  # in the run: what its card says beyond the entry's own notes
 

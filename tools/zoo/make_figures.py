@@ -34,11 +34,11 @@ from previews import Array, Panel, colour, side_by_side, to_tensor
 
 import zoo
 from components.data.media.video_writer import write_video
+from components.data.motion.windows import move_window
 from components.data.store.reader import FrameStore
 from components.data.synthetic.rodents.body import KEYPOINT_NAMES
 from components.data.synthetic.rodents.coats import COATS
 from components.data.synthetic.rodents.scenes import Scene
-from components.data.tracking.motion.windows import move_window
 from components.datasets.figures import Figures
 from zoo.cli import main as run_command
 

@@ -12,10 +12,10 @@ from recordings import Array
 
 import zoo
 from components.data.media.frame import Frame
-from zoo.inference.chain.locators import TopDown
-from zoo.inference.chain.loop import Chain
-from zoo.inference.chain.pose import PoseEstimator
-from zoo.training.recipe_training import train_recipe
+from zoo.tracking.inference.chain.locators import TopDown
+from zoo.tracking.inference.chain.loop import Chain
+from zoo.tracking.inference.chain.pose import PoseEstimator
+from zoo.tracking.training.recipe_training import train_recipe
 
 NUM_CROPS = 6000  # of the first stage; the held-out ones have later numbers
 LEARNED_SUBJECTS = "subject[12]_*"  # of the four people at home; the others serve to score it

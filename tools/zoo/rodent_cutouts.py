@@ -32,7 +32,7 @@ from components.data.synthetic.rodents.body import EAR_POINT_AHEAD, KEYPOINT_NAM
 from components.data.synthetic.rodents.drawing import paste
 from components.data.synthetic.rodents.scenes import CROP_JITTER, IMPLANT_SHARE
 from registry.data.loader import evenly_spaced
-from zoo.distillation.adaptation import SelfLabeller
+from zoo.tracking.distillation.adaptation import SelfLabeller
 
 NECK, TAIL_BASE = KEYPOINT_NAMES.index("neck"), KEYPOINT_NAMES.index("tail_base")
 EARS = slice(1, 3)

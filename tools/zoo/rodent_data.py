@@ -22,7 +22,7 @@ from rodent_cutouts import complete_labels, label_video, real_background, real_c
 from rodent_sets import Draw, generate_background, generate_crop, generate_frame
 
 import zoo
-from zoo.training.recipe_training import train_recipe
+from zoo.tracking.training.recipe_training import train_recipe
 
 DATA, DATA_V2 = Path("data/rodents"), Path("data/rodents_v2")
 NUM_CROPS, NUM_FRAMES = 30_000, 8000  # generated for the labeller

@@ -21,7 +21,7 @@ import zoo
 from components.data.media.images import read_image
 from components.datasets.rodents import write_clip
 from components.visualization.images import write_png
-from zoo.fewshot.training.warm_start import match_keypoints
+from zoo.tracking.fewshot.training.warm_start import match_keypoints
 
 THRESHOLD = 0.1  # body lengths
 VARIANTS: dict[str, Callable[[Array], Array]] = {

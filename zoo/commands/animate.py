@@ -67,8 +67,8 @@ def run(ref: str, device: str | None = None, **options: Any) -> CommandResult:
     notice("importing torch ...", passing=True)
     from registry.runtime.device import use_device
     from registry.wording import format_count
-    from zoo.rendering.animate import animate
-    from zoo.rendering.animation_frames import AnimationResult
+    from zoo.drawing.animate import animate
+    from zoo.drawing.animation_frames import AnimationResult
 
     source, driving = Path(options["source"]), Path(options["driving"])
     try:

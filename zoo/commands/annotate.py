@@ -49,7 +49,7 @@ from zoo.cli.output import CommandResult, UsageError, add_shared, notice, refuse
 from zoo.cli.parser import Parser
 
 if TYPE_CHECKING:
-    from zoo.results.result_files import ResultFiles
+    from zoo.tracking.results.result_files import ResultFiles
 
 USUAL_PORTS = range(20_000, 30_000)  # below those that systems hand out
 
@@ -109,12 +109,12 @@ def run(
         return _correct(data, video, frames, serve)
     refuse_options(f"'{data}' is not a result of `keypoint-zoo predict`", video=video)
     from registry.runtime.device import use_device
-    from zoo.annotate.serving import PAGE
-    from zoo.annotate.session import AnnotationSession
-    from zoo.annotate.suggestions import load_pretrained_features
     from zoo.models.load import best_device
-    from zoo.training.labels.label_table import check_prepared
-    from zoo.training.labels.marks import EMPTY_FILE
+    from zoo.tracking.annotate.serving import PAGE
+    from zoo.tracking.annotate.session import AnnotationSession
+    from zoo.tracking.annotate.suggestions import load_pretrained_features
+    from zoo.tracking.training.labels.label_table import check_prepared
+    from zoo.tracking.training.labels.marks import EMPTY_FILE
 
     check_prepared(data)
     names = [name.strip() for name in points.split(",") if name.strip()]
@@ -144,7 +144,7 @@ def _is_result(path: Path) -> bool:
     from components.data.formats.result_formats import FORMATS
     from components.data.media.own_results import OVERLAY_SUFFIXES, TABLE_SUFFIX
     from components.data.store.database import is_prepared
-    from zoo.training.labels.label_table import LABELS_FILE
+    from zoo.tracking.training.labels.label_table import LABELS_FILE
 
     if path.is_dir():
         return not is_prepared(path) and any(path.glob(f"*{TABLE_SUFFIX}"))
@@ -182,7 +182,7 @@ def _describe_unfinished(count: int) -> str:
 
 def _fit_command(data: str, model: str | None) -> str:
     """Return the command that trains on a set, continuing from ``model`` if ``fit`` made that."""
-    from zoo.fewshot.fit import LOG_FILE
+    from zoo.tracking.fewshot.fit import LOG_FILE
 
     # fit refuses a folder whose model has learned from other labels
     out = _find_free_folder(f"work_dirs/{Path(data).resolve().name}")
@@ -191,7 +191,7 @@ def _fit_command(data: str, model: str | None) -> str:
 
 
 def _draw_regions(recording: str, file: str, serve: Serve) -> CommandResult:
-    from zoo.annotate.regions import PAGE, RegionSession
+    from zoo.tracking.annotate.regions import PAGE, RegionSession
 
     with closing(RegionSession(recording, file)) as session:
         serve(PAGE, session.handle_request, session.file)
@@ -207,8 +207,8 @@ def _draw_regions(recording: str, file: str, serve: Serve) -> CommandResult:
 
 
 def _correct(path: str, video: str | None, frames: int | None, serve: Serve) -> CommandResult:
-    from zoo.annotate.result_session import NUM_DOUBTFUL_FRAMES, ResultSession
-    from zoo.annotate.serving import PAGE
+    from zoo.tracking.annotate.result_session import NUM_DOUBTFUL_FRAMES, ResultSession
+    from zoo.tracking.annotate.serving import PAGE
 
     num_frames = NUM_DOUBTFUL_FRAMES if frames is None else frames
     with closing(ResultSession(path, video, num_frames)) as session:

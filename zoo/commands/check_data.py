@@ -28,8 +28,8 @@ def run(folder: str) -> CommandResult:
     from registry.findings import as_finding
     from registry.wording import format_count
     from zoo.catalog.config_search import find_configs_with
-    from zoo.training.labels.label_table import LABELS_FILE
-    from zoo.training.labels.marks import read_empty
+    from zoo.tracking.training.labels.label_table import LABELS_FILE
+    from zoo.tracking.training.labels.marks import read_empty
 
     if is_native_dataset(folder):
         parts = check_native_dataset(folder)

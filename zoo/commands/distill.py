@@ -42,7 +42,7 @@ def run(cfg_options: Sequence[str], **arguments: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
     from registry.training.runner import Interrupted
-    from zoo.distillation.distill import distill
+    from zoo.tracking.distillation.distill import distill
 
     try:
         job = distill(options=cfg_options, **arguments)

@@ -72,9 +72,9 @@ def run(
     from registry.limits import MAX_EDITED_FRAMES
     from registry.runtime.device import use_device
     from zoo.cli.web_server import create_server, run_server
-    from zoo.rendering.edit import edit
-    from zoo.rendering.edit_page import PAGE, EditPage
-    from zoo.rendering.edit_pose import Editor
+    from zoo.drawing.edit import edit
+    from zoo.drawing.edit_page import PAGE, EditPage
+    from zoo.drawing.edit_pose import Editor
 
     if out is None:
         with use_device(device), collect_findings() as findings:

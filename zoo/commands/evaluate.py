@@ -108,7 +108,7 @@ def run(
         return CommandResult(paper_tables(table, {}), _format_paper_table(table, {}))
     notice("importing torch ...", passing=True)
     from registry.config.options import parse_options
-    from zoo.evaluation.scores import evaluate
+    from zoo.dispatch.evaluate import evaluate
 
     config, options = ref if checkpoint else None, parse_options(cfg_options)
     scores = evaluate(checkpoint or ref, config=config, options=options, **arguments)

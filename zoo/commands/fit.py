@@ -35,7 +35,7 @@ from zoo.cli.output import CommandResult, add_out_folder, add_shared, format_tab
 from zoo.cli.parser import Parser
 
 if TYPE_CHECKING:
-    from zoo.fewshot.evaluation.report import FitResult
+    from zoo.tracking.fewshot.evaluation.report import FitResult
 
 MAX_LISTED_SUSPECTS = 5
 
@@ -74,7 +74,7 @@ def run(
     notice("importing torch ...", passing=True)
     from registry.runtime.shell import predict_command
     from registry.training.runner import Interrupted
-    from zoo.fewshot.fit import fit
+    from zoo.tracking.fewshot.fit import fit
 
     try:
         result = fit(data, out, labels=labels, options=cfg_options, **arguments)
@@ -99,7 +99,7 @@ def run(
 
 
 def _describe_untested(result: FitResult) -> list[str]:
-    from zoo.training.labels.label_table import MIN_LABELLED_FRAMES
+    from zoo.tracking.training.labels.label_table import MIN_LABELLED_FRAMES
 
     lines = [
         f"The model's error is unknown: a test needs {MIN_LABELLED_FRAMES} labelled frames, and "
@@ -178,8 +178,8 @@ def _describe_models(result: FitResult, out: str) -> list[str]:
 
 
 def _describe_suspects(result: FitResult, data: Sequence[str], out: str) -> list[str]:
-    from components.data.store.suspect_labels import SUSPECTS_FILE
     from registry.runtime import shell
+    from zoo.tracking.training.labels.suspect_labels import SUSPECTS_FILE
 
     if not result.suspect_labels:
         return []
@@ -193,7 +193,7 @@ def _describe_suspects(result: FitResult, data: Sequence[str], out: str) -> list
 
 
 def _advise(result: FitResult, out: str) -> list[str]:
-    from zoo.fewshot.evaluation.conclusion import CURVE_FILE
+    from zoo.tracking.fewshot.evaluation.conclusion import CURVE_FILE
 
     if not result.learning_curve:
         return []

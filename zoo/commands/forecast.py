@@ -35,7 +35,7 @@ def run(ref: str, device: str | None = None, **options: Any) -> CommandResult:
     notice("importing torch ...", passing=True)
     from registry.runtime.device import use_device
     from registry.wording import format_count
-    from zoo.rendering.forecast import ForecastResult, forecast
+    from zoo.drawing.forecast import ForecastResult, forecast
 
     with use_device(device):
         result = forecast(ref, **options)

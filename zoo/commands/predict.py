@@ -113,7 +113,7 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
     from registry.runtime.device import use_device
     from registry.runtime.precision import EXACT, describe_precisions
     from registry.wording import format_count, list_some
-    from zoo.inference.predict import predict_to_files
+    from zoo.tracking.inference.predict import predict_to_files
 
     results, left_out = [], dict[str, Exception]()
     documents = []
@@ -170,7 +170,7 @@ def _explain_wrong_model(ref: str) -> Iterator[None]:
 def _describe_wrong_model(ref: str) -> str | None:
     from components.data.media.files import IMAGE_SUFFIXES, VIDEO_SUFFIXES
     from components.data.store.database import is_prepared
-    from zoo.fewshot.fit import LOG_FILE
+    from zoo.tracking.fewshot.fit import LOG_FILE
 
     path = Path(ref)
     if path.suffix.lower() in (*IMAGE_SUFFIXES, *VIDEO_SUFFIXES):

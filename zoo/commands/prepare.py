@@ -46,7 +46,7 @@ from zoo.cli.parser import Parser
 from zoo.errors import FAILED, OK
 
 if TYPE_CHECKING:
-    from zoo.training.prepare import PreparedSet
+    from zoo.tracking.training.prepare import PreparedSet
 
 JSON_KEYS = ("folder", "clips", "frames", "new", "skipped")
 VIDEO_FLAGS = ("regions", "finder", "subject", "masks")
@@ -168,7 +168,7 @@ def _explain_memory() -> Iterator[None]:
 def _prepare_flow(
     paths: Sequence[str], data: str | None = None, cfg_options: Sequence[str] = (), **options: Any
 ) -> CommandResult:
-    from components.data.tracking.motion.precompute_flow import prepare_flow
+    from components.data.motion.precompute_flow import prepare_flow
     from registry.config.loader import load_config
     from registry.config.options import parse_options
     from registry.wording import format_count
@@ -192,12 +192,12 @@ def _prepare_dataset(
     subject: str | None = None,
     **arguments: Any,
 ) -> CommandResult:
-    from components.data.tracking.subjects.selection import SEPARATOR, parse_selection
     from registry.config.options import parse_options
     from registry.runtime.workers import count_granted_cores
+    from registry.subject_selection import SEPARATOR, parse_selection
     from registry.subjects import PROMPT_FORMS
     from zoo.catalog.config_search import NATIVE_DATASETS
-    from zoo.training.prepare import LabelError, prepare
+    from zoo.tracking.training.prepare import LabelError, prepare
 
     inputs = [*paths, *raw]
     if not inputs:

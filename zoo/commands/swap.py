@@ -25,7 +25,7 @@ def run(ref: str, out: str, device: str | None = None, **options: Any) -> Comman
     notice("importing torch ...", passing=True)
     from registry.runtime.device import use_device
     from registry.wording import format_count
-    from zoo.rendering.swap import swap
+    from zoo.drawing.swap import swap
 
     with use_device(device):
         count = swap(ref, out=out, **options).about["pictures"]

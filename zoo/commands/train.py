@@ -70,7 +70,8 @@ def run(
     notice("importing torch ...", passing=True)
     from registry.runtime.shell import program_for, resume_command
     from registry.training.runner import Interrupted
-    from zoo.training.train import check_data_choice, choose_work_dir, train
+    from zoo.dispatch.train import check_data_choice, train
+    from zoo.training.train import choose_work_dir
 
     clips = True if rehearse == "" else rehearse
     check_data_choice(data, clips)

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from registry.docstrings import iter_citations
+from registry.part_locations import MODEL_PACKAGES
 from zoo.cli.output import CommandResult
 from zoo.cli.parser import Parser
 from zoo.reports.paper_figures import FIGURES
@@ -72,8 +73,9 @@ def _list_figures(paper: str) -> list[CodeCitation]:
 
 
 def find_citations(root: Path) -> list[CodeCitation]:
-    """Return every well-formed entry of every ``Source:`` line below components/ and registry/."""
-    files = sorted([*root.glob("components/**/*.py"), *root.glob("registry/**/*.py")])
+    """Return every well-formed entry of every ``Source:`` line in the code of models."""
+    folders = (root.joinpath(*package.split(".")) for package in MODEL_PACKAGES)
+    files = sorted(file for folder in folders for file in folder.rglob("*.py"))
     return [
         CodeCitation(
             match[1], match[2], match[3], f"{file.relative_to(root).as_posix()}:{line} {name}"

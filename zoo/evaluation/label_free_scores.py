@@ -6,7 +6,7 @@ from typing import Any
 import numpy as np
 import torch
 
-from components.data.tracking.motion.cuts import are_photographs, sample_cuts
+from components.data.motion.cuts import are_photographs, sample_cuts
 from registry.build import build
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, evenly_spaced, sample_fixed

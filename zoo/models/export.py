@@ -16,9 +16,6 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from components.pipelines.articulated import Articulated
-from components.pipelines.heads import Heads
-from components.pipelines.student import Student
 from registry.errors import did_you_mean, prefix_errors
 from registry.framing import has_same_geometry, summarize
 from registry.image_size import ImageSize, as_pair, as_size
@@ -27,11 +24,15 @@ from registry.io.folders import FileKind, check_output
 from registry.runtime.modules import unwrap_model
 from registry.runtime.onnx_runtime import import_onnxruntime
 from registry.runtime.progress import write_line
+from registry.typecheck import is_shipped
+from zoo.drawing.parts.pipelines.articulated import Articulated
+from zoo.drawing.parts.pipelines.heads import Heads
 from zoo.errors import INCOMPATIBLE, IntegrityError, ZooError
 from zoo.models.load import load
 from zoo.models.model import Model
 from zoo.models.privacy import without_local_finder
 from zoo.package.writer import staging_folder
+from zoo.tracking.parts.pipelines.student import Student
 
 Format = Literal["onnx", "torch_export"]
 Part = Literal["detector", "renderer"]
@@ -140,7 +141,7 @@ def export(
     if not hasattr(model, method):
         raise ExportError(f"{type(model).__name__} has no {part}: it lacks a method {method}().")
     # A trace would keep the example's choices. A user's class may mean something else by the name.
-    built_in = (base for base in type(model).__mro__ if base.__module__.startswith("components."))
+    built_in = (base for base in type(model).__mro__ if is_shipped(base))
     if any(vars(base).get("differentiable") is False for base in built_in):
         raise ExportError(
             f"{type(model).__name__} searches each image step by step, which an exported graph "

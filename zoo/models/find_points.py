@@ -11,13 +11,13 @@ from torch.nn.functional import pad
 from components.base_pipeline import predict_with_grad
 from components.ops.backend.tracing import is_exported
 from components.ops.grid import at_least_float32
-from components.pipelines.portrait import Portrait
-from components.pipelines.student import Student
 from components.rendering.methods import finds_subject
 from registry.contract import need
 from registry.image_size import as_pair
+from zoo.drawing.parts.pipelines.portrait import Portrait
 from zoo.models.given_images import iter_batches
 from zoo.models.preprocess import Preprocess, PreprocessedImages
+from zoo.tracking.parts.pipelines.student import Student
 
 Model = Any  # a `zoo.Model`, whose ``forward`` imports this module
 
@@ -55,7 +55,7 @@ def _looks_for_subject(model: Model, preprocess: Preprocess) -> bool:
 
 def _search(model: Model, pictures: Tensor) -> Tensor:
     # bound late, since prediction builds on models
-    find_main_points = pkgutil.resolve_name("zoo.inference.main_subject:find_main_points")
+    find_main_points = pkgutil.resolve_name("zoo.tracking.inference.main_subject:find_main_points")
     points: Tensor = find_main_points(model, pictures, partial(_run_network, model))
     return points
 

@@ -12,6 +12,7 @@ from torch import nn
 
 from registry.runtime.modules import eval_mode
 from registry.signatures import read_signature
+from registry.typecheck import is_shipped
 from zoo.models.given_images import PICTURE_AXES, to_floats
 
 INFERENCE_METHODS = (
@@ -82,7 +83,7 @@ def wrap_inference_methods(pipeline_class: type) -> dict[str, Any]:
     return {
         name: _wrap(pipeline_class, name)
         for name, method in methods.items()
-        if inspect.isfunction(method) and method.__module__.startswith("components.")
+        if inspect.isfunction(method) and is_shipped(method)
     }
 
 

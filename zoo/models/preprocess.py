@@ -17,13 +17,13 @@ from components.data.media.grayscale import expand_gray
 from components.data.media.image_stack import decode_bytes
 from components.data.media.resize import Crop, check_crop, fit_image, source_window, to_pixels
 from components.data.media.transparency import Colour, blend, read_on, to_rgba
-from components.data.tracking.subjects.selection import add_learned, names_class
 from components.ops.image.rescale import interpolate, shrink
 from registry.contract import summarize_fields
 from registry.findings import Finding
 from registry.framing import CROP_SIZE_KEY, GEOMETRY_KEYS, SUBJECT_KEY, Framing, summarize
 from registry.image_size import ImageSize, as_pair, as_size, aspect_of
 from registry.runtime.progress import write_line
+from registry.subject_selection import add_learned, names_class
 
 ImageLike = str | os.PathLike[str] | Image.Image | bytes | NDArray[np.uint8]
 Images = ImageLike | Iterable[ImageLike]

@@ -17,7 +17,7 @@ from registry.docstrings import get_docstring
 from registry.errors import ConfigError
 from registry.findings import Finding, warn
 from registry.migrations.former_configs import find_former_config
-from registry.typecheck import get_arguments, get_constructor_hints
+from registry.typecheck import get_arguments, get_constructor_hints, is_shipped
 from zoo.catalog import index
 
 PRIVATE = "PATH"  # stands for any other text
@@ -57,7 +57,7 @@ def find_public_words(node: Any, *published: Any) -> set[str]:
     for cls in classes:
         arguments = get_arguments(cls) or {}
         words |= arguments.keys()
-        if cls.__module__.startswith(("components.", "registry.")):  # a user's may name files
+        if is_shipped(cls):  # a user's may name files
             text = " ".join(
                 [get_docstring(cls), *map(str, arguments.values()), str(get_constructor_hints(cls))]
             )

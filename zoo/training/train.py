@@ -1,41 +1,32 @@
-"""Train any config or recipe, score it, and return its run."""
+"""Train or rehearse one config, score it, and return its run."""
 
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
 import torch
-from mmengine.dist import get_rank
 
 from components.hooks.summary import suggest_commands
-from registry.advice import public_function
 from registry.config.loaded import ConfigRef, get_load_record, source_file
-from registry.config.loader import load_config, plain_options
-from registry.config.locations import config_name
-from registry.config.sections import is_recipe
-from registry.errors import ConfigError
-from registry.evaluation.results_table import summarize_results
+from registry.config.loader import load_config
 from registry.findings import Finding
 from registry.io.checkpoint import keep_rng_state
 from registry.runtime.allocator import stop_keeping_memory
 from registry.runtime.device import use_device
 from registry.runtime.distributed import init_distributed
 from registry.runtime.precision import requested_precision, use_precision
-from registry.runtime.progress import write_line
-from registry.runtime.shell import predict_command
 from registry.training.job import Job
 from registry.training.resume_settings import with_run_settings
 from registry.training.runner import Interrupted, train_and_evaluate
-from registry.training.work_dir import default_work_dir, parse_resume
+from registry.training.work_dir import default_work_dir
 from registry.type_aliases import PathLike
 from zoo.evaluation.scores import Scores
 from zoo.formatting import format_number
 from zoo.training.dataset_download import fetch_missing_data
 from zoo.training.initial_weights import initial_weights
-from zoo.training.recipe_training import join_frozen_parts, train_recipe
 from zoo.training.rehearsal import (
     ITERATIONS,
     conclude_rehearsal,
@@ -81,94 +72,26 @@ class TrainResult:
         return f"TrainResult({', '.join(parts)})"
 
 
-@public_function
-def train(
-    config: ConfigRef,
-    data: PathLike | None = None,
-    *,
-    work_dir: PathLike | None = None,
-    options: Mapping[str, Any] | None = None,
-    resume: bool | PathLike | None = False,
-    rehearse: bool | PathLike | None = False,
-    download: bool = False,
-    amp: bool = False,
-    device: str | torch.device | None = None,
-    precision: str | None = None,
-    launcher: str = "none",
-    verbose: bool = True,
+def train_config(
+    cfg: dict[str, Any], folder: Path, resume: str | None, launcher: str, *, download: bool
 ) -> TrainResult:
-    """Train a config, score it, and draw what it has learned.
-
-    Args:
-        config: the name of a shipped config, a file, a result of ``registry.load_config``,
-            mmengine's ``Config``, or a run, which stands for its config.
-        data: a prepared set, a video or a folder of images to learn from; or another config, whose
-            data are used. By default, the config's own.
-        work_dir: the folder of the run; by default ``work_dirs/CONFIG``, or that of a given run.
-        options: dotted key -> value, such as ``{"train.iterations": 1000}``.
-        resume: True continues the run in ``work_dir``, if there is one, and only scores a finished
-            one again. A path names the checkpoint or the run to continue. The run keeps the
-            settings in its ``config.json``, apart from those that the call changes.
-        rehearse: make a short run at full size, on generated figures (True) or on these clips.
-        download: accept the terms of Simplified Human3.6M, and fetch it if the config needs it and
-            its folder is absent or empty. Otherwise a terminal asks first.
-        amp: autocast to bfloat16.
-        device: ``cpu``, ``cuda``, ``cuda:N`` or ``mps``; by default, a GPU if one works.
-        precision: of frozen networks, see :func:`zoo.use_precision`.
-        launcher: none, pytorch, slurm or mpi; torchrun is detected.
-        verbose: write the summary to stderr, after the progress.
-
-    Raises:
-        ConfigError: the config or the data are wrong, or the folder holds a run that is not to be
-            resumed. Nothing has been trained.
-        ZooError: a download is cut off or damaged.
-        FloatingPointError: a loss or a gradient is not finite.
-        KeyboardInterrupt: training was stopped, and has written its checkpoint.
-
-    Example:
-        >>> run = zoo.train("discovery_pose", "clip.mp4")  # doctest: +SKIP
-        >>> tracks = zoo.predict(run, "clip.mp4")  # doctest: +SKIP
-    """
-    check_data_choice(data, rehearse)
-    if rehearse and download:
-        raise ConfigError("--rehearse needs no dataset, so it takes no --download. Leave out one.")
-    options = {**plain_options(options), **({"train.amp": True} if amp else {})}
-    cfg = load_config(config, options, data=data)
-    folder = choose_work_dir(cfg, work_dir, bool(rehearse))
-    start = parse_resume(resume)
-    with experiment_context(device, precision):
-        if rehearse:
-            clips = os.fspath(rehearse) if isinstance(rehearse, (str, os.PathLike)) else None
-            result = _rehearse(cfg, clips, folder, start, launcher)
-        elif is_recipe(cfg) and ("data" in cfg or not cfg.get("origins")):
-            result = _run_recipe(cfg, folder, start, launcher)
-        else:
-            init_distributed(launcher)  # all processes must choose the same config
-            cfg = with_run_settings(cfg, folder, start)
-            fetch_missing_data(cfg, has_consent=download)
-            job = train_and_evaluate(
-                cfg,
-                folder,
-                resume=start,
-                launcher=launcher,
-                find_weights=initial_weights,
-                source=source_file(cfg),
-            )
-            result = _describe_job(job)
-    if verbose:
-        for line in (*result.summary.splitlines(), *result.rehearsal):
-            write_line(line)
-    return result
-
-
-def check_data_choice(data: PathLike | None, rehearse: bool | PathLike | None) -> None:
-    """Raise a ConfigError if both arguments of :func:`train` choose the data."""
-    if data is not None and rehearse:
-        raise ConfigError("--data and --rehearse both choose the data. Give one.")
+    """Train a loaded config in a folder; the arguments are those of :func:`zoo.train`."""
+    init_distributed(launcher)  # all processes must choose the same config
+    cfg = with_run_settings(cfg, folder, resume)
+    fetch_missing_data(cfg, has_consent=download)
+    job = train_and_evaluate(
+        cfg,
+        folder,
+        resume=resume,
+        launcher=launcher,
+        find_weights=initial_weights,
+        source=source_file(cfg),
+    )
+    return _describe_job(job)
 
 
 def choose_work_dir(config: ConfigRef, work_dir: PathLike | None, is_rehearsal: bool) -> Path:
-    """Return the folder that :func:`train` writes to."""
+    """Return the folder that :func:`zoo.train` writes to."""
     if work_dir:
         return Path(work_dir).expanduser()
     folder = default_work_dir(config)
@@ -210,9 +133,10 @@ def _describe_job(job: Job) -> TrainResult:
     )
 
 
-def _rehearse(
+def rehearse_config(
     cfg: dict[str, Any], clips: str | None, folder: Path, resume: str | None, launcher: str
 ) -> TrainResult:
+    """Make a short run at full size, on these clips or else on generated figures."""
     record = get_load_record(cfg)
     options = record.options if record else {}
     short_cfg = rehearsal_config(cfg, clips, options.get("train.iterations", ITERATIONS))
@@ -229,24 +153,3 @@ def _rehearse(
     )
     lines = conclude_rehearsal(job, cfg, real_iterations) if job.summary else []
     return replace(_describe_job(job), rehearsal=tuple(lines))
-
-
-def _run_recipe(
-    cfg: dict[str, Any], folder: Path, resume: str | None, launcher: str
-) -> TrainResult:
-    file = source_file(cfg)
-    name = config_name(file) if file else None
-    if "data" not in cfg:
-        join_frozen_parts(cfg, folder, name)
-        outcome = "its parts need no training, and are joined. Give this folder as the model."
-        return TrainResult(folder, summary=f"{folder}: {outcome}")
-    rows = train_recipe(cfg, folder, resume=resume, launcher=launcher, name=name)
-    if get_rank():
-        return TrainResult(folder)
-    lines = [f"{folder}: its parts are joined", "", *summarize_results(rows)]
-    return TrainResult(
-        folder,
-        scores=Scores(rows),
-        summary="\n".join(lines),
-        next_commands=("", "next:", f"  {predict_command(folder)}"),
-    )

@@ -10,8 +10,8 @@ import numpy as np
 from components.data.media.frame_iterators import list_images
 from components.data.media.recording import Recording
 from components.data.media.resize import fit_image
+from components.data.motion.windows import box_centers, window_around
 from components.data.store.reader import FrameStore
-from components.data.tracking.motion.windows import box_centers, window_around
 from components.ops.pixel_coordinates import to_pixel
 from components.visualization.images import write_png
 from components.visualization.landmarks import draw_landmarks, write_names

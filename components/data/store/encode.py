@@ -15,10 +15,10 @@ from numpy.typing import NDArray
 from components.data.formats.labels import MISSING, VISIBLE
 from components.data.media.grayscale import squeeze_gray
 from components.data.media.resize import Crop, cut_window, source_window
+from components.data.motion.frame_cache import CachedVideoFrames
 from components.data.sources.find_clips import RecordedClip
 from components.data.store.database import open_database
 from components.data.store.subject_tables import encode_subject
-from components.data.tracking.motion.frame_cache import CachedVideoFrames
 from registry.raw import RawClip
 
 JPEG_OPTIONS = (cv2.IMWRITE_JPEG_QUALITY, 95, cv2.IMWRITE_JPEG_SAMPLING_FACTOR, 0x111111)  # 4:4:4

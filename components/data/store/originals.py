@@ -14,8 +14,8 @@ from components.data.media.files import IMAGE_SUFFIXES
 from components.data.media.images import read_frame
 from components.data.media.resize import Crop, cut_window
 from components.data.media.video import VideoReader
+from components.data.motion.background import Background
 from components.data.store.encode import JPEG_OPTIONS
-from components.data.tracking.motion.background import Background
 from registry.type_aliases import Array
 
 MATCH_THRESHOLD = 6  # grey levels; the same frame differs by up to 3, a moved subject by 12 or more

@@ -29,6 +29,7 @@ from components.data.media.resize import (
 )
 from components.data.media.transparency import find_background
 from components.data.media.video import VideoReader
+from components.data.motion.background import Background
 from components.data.sources.find_clips import warn_of_unmatched
 from components.data.sources.instance_crops import INSTANCE_CLIPS
 from components.data.sources.label_corrections import correct_labels
@@ -44,18 +45,11 @@ from components.data.store.database import (
     read_about,
 )
 from components.data.store.subject_tables import decode_mask
-from components.data.tracking.motion.background import Background
-from components.data.tracking.subjects.find import (
-    FILE_FINDER,
-    MOTION_FINDER,
-    STUDENT_FINDER,
-    TRACKED_FINDER,
-)
 from registry.framing import SUBJECT_KEY, Framing
 from registry.image_size import ImageSize, as_pair
 from registry.migrations.sets import UNNAMED_FINDER, UNRECORDED_SUPERVISION
 from registry.runtime import shell
-from registry.subjects import UNKNOWN
+from registry.subjects import FILE_FINDER, MOTION_FINDER, STUDENT_FINDER, TRACKED_FINDER, UNKNOWN
 from registry.type_aliases import Array
 
 __all__ = ["STORE_FILE", "FrameStore", "is_prepared", "prepare_hint"]

@@ -14,12 +14,12 @@ from typing import Any
 
 from components.data.media.recording import Recording
 from components.data.store.encode import EncodedClip
-from components.data.tracking.subjects.find import STUDENT_FINDER
-from components.data.tracking.subjects.network_use import ANNOUNCING_FINDERS, until_network
+from components.data.store.network_use import ANNOUNCING_FINDERS, until_network
 from registry.findings import Finding, collect_findings, format_line
 from registry.raw import RawClip
 from registry.runtime.progress import write_line
 from registry.runtime.workers import count_fitting_workers, map_ahead, open_pool
+from registry.subjects import STUDENT_FINDER
 from registry.type_aliases import Array
 
 # of a worker, with and without networks

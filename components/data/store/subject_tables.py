@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import cv2
 import numpy as np
 
-from components.data.tracking.motion.windows import draw_mask
+from components.data.motion.windows import draw_mask
 from registry.migrations.sets import UNNAMED_FINDER
 from registry.raw import RawClip
 from registry.type_aliases import Array

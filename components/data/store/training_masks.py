@@ -1,28 +1,22 @@
 """The masks of a prepared set from which losses learn, and the backgrounds that they leave."""
 
 from collections import OrderedDict
-from collections.abc import Mapping
 from functools import partial
 from typing import Any
 
 import numpy as np
 
+from components.data.lru import lru_get
+from components.data.motion.moving_background import MovingBackground, View, widen_mask
+from components.data.motion.windows import inside_frame, step_between_windows
 from components.data.store.reader import FrameStore
-from components.data.tracking.motion.background import lru_get
-from components.data.tracking.motion.moving_background import MovingBackground, View, widen_mask
-from components.data.tracking.motion.windows import inside_frame, step_between_windows
 from registry.image_size import as_pair
-from registry.subjects import NO_MASK
+from registry.subjects import NO_MASK, has_training_masks
 from registry.type_aliases import Array
 
 MAX_CACHE_BYTES = 128 * 2**20
 MAX_BACKGROUND_BYTES = 256 * 2**20
 MAX_CACHED_CLIPS = 16
-
-
-def has_training_masks(finding: Mapping[str, Any]) -> bool:
-    """Return whether a clip has masks, and others than those by motion, which lack what rests."""
-    return not finding.get("rough_masks", True)
 
 
 class TrainingMasks:

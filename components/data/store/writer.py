@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 import cv2
 import numpy as np
 
+from components.data.motion.frame_cache import CachedVideoFrames
 from components.data.store.database import (
     FORMAT_VERSION,
     OPTIONAL_TABLES,
@@ -36,8 +37,6 @@ from components.data.store.recordings import (
 )
 from components.data.store.repeat import Comparison, record_search
 from components.data.store.subject_tables import read_crops, read_finders
-from components.data.tracking.motion.frame_cache import CachedVideoFrames
-from components.data.tracking.subjects.find import STUDENT_FINDER
 from registry.errors import ConfigError, RunError
 from registry.framing import FIT_MODES
 from registry.io.atomic import translate_disk_errors
@@ -48,6 +47,7 @@ from registry.raw import RawClip
 from registry.runtime.progress import progress_bar, track_progress, write_line
 from registry.runtime.work_sharing import Mapper, init_work_sharing, map_distributed, map_local
 from registry.runtime.workers import map_ahead, open_pool
+from registry.subjects import STUDENT_FINDER
 
 SPOOL_DIR = ".spool"
 WORK_DIR = ".unfinished"  # of the finders; unlike the spool, it outlives an interruption

@@ -11,8 +11,8 @@ from scipy.sparse.csgraph import connected_components
 
 import zoo
 from components.data import keyframe_tracks
+from components.data.motion.keyframe_choice import select_spans
 from components.data.store.reader import FrameStore
-from components.data.tracking.motion.keyframe_choice import select_spans
 from registry import build, load_config, train
 from registry.data.loader import RunCache
 from tests.support.tiny import biped, discovery

@@ -3,7 +3,7 @@
 import cv2
 import numpy as np
 
-from components.data.tracking.motion.cuts import are_photographs, is_cut, sample_cuts
+from components.data.motion.cuts import are_photographs, is_cut, sample_cuts
 
 
 def scene(seed, low=0, high=256):

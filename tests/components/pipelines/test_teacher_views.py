@@ -6,11 +6,11 @@ import pytest
 import torch
 
 from components.datasets.frames import Frames
-from components.datasets.self_training import SelfTraining
 from components.datasets.standin import StandIn
 from registry.build import build
 from registry.contract import Landmarks, Outputs
 from tests.support.tiny.component_arguments import FUSION
+from zoo.tracking.parts.datasets.self_training import SelfTraining
 
 DOTS = ((20, 24), (44, 28), (30, 44))  # two red ones, left and right, and a green one
 WARP = {"type": "warps/similarity", "rotation": 20.0, "scale": 0.1, "shift": 0.05}

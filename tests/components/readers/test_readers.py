@@ -14,7 +14,6 @@ from components.data.store.writer import prepare
 from components.readers import h36m as h36m_reader
 from components.readers.bair import BAIR
 from components.readers.cat_head import CatHead
-from components.readers.deeplabcut import DeepLabCut
 from components.readers.h36m import H36M, JOINT_NAMES
 from components.readers.ibug_300w import IBug300W
 from components.readers.kth import KTH
@@ -25,6 +24,7 @@ from components.readers.vox import Vox
 from registry.roles import READERS
 from tests.support.paths import ROOT
 from tests.support.readers import bair, cat_head, h36m, ibug_300w
+from zoo.tracking.parts.readers.deeplabcut import DeepLabCut
 
 FILES = ROOT / "tests/support/readers/files"
 

@@ -7,8 +7,8 @@ import torch
 
 from components.diagnostics.schedule_notes import describe_late_schedules
 from registry import build, load_config
-from registry.config.locations import SHIPPED_CONFIG_DIR
 from registry.training.optim.optimizer import build_schedulers
+from tests.support.paths import PART_FILES
 
 BASE = {
     "model": {
@@ -86,7 +86,7 @@ def test_an_initialised_part_follows_the_length_of_its_init_config():
 
 def test_each_part_that_counts_steps_names_its_schedules():
     counts_steps = re.compile(r"\b(Warmup|MotionDropout)\(|\(StepCounter\)")
-    for file in (SHIPPED_CONFIG_DIR.parent / "components").glob("*/*.py"):
+    for file in PART_FILES.values():
         text = file.read_text("utf-8")
-        if "register_module" in text and counts_steps.search(text):
+        if counts_steps.search(text):
             assert "schedule_arguments" in text, file

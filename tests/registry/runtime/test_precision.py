@@ -25,7 +25,7 @@ from registry.runtime.precision import (
 )
 from registry.training.runner import train
 from tests.support.tiny import discovery
-from zoo.fewshot import settings
+from zoo.tracking.fewshot import settings
 
 needs_kernels = pytest.mark.skipif(not has_int8_kernels(), reason="this CPU has no int8 kernels")
 

@@ -116,9 +116,10 @@ def begin(doc: str | None, name: str) -> tuple[common.Report, argparse.Namespace
 def warm() -> None:
     """Import all commands and components, so that no fork needs to."""
     common.warm()
-    package = importlib.import_module("components")
-    for module in pkgutil.walk_packages(package.__path__, "components."):
-        importlib.import_module(module.name)
+    for name in ("components", "zoo.tracking.parts", "zoo.drawing.parts"):
+        package = importlib.import_module(name)
+        for module in pkgutil.walk_packages(package.__path__, f"{name}."):
+            importlib.import_module(module.name)
     import cv2
 
     cv2.setNumThreads(1)

@@ -365,8 +365,8 @@ def warm(*modules: str) -> None:
         "zoo.cli.app",
         "zoo.models.load",
         "zoo.hub.download",
-        "zoo.inference.predict",
-        "zoo.rendering.animate",
+        "zoo.tracking.inference.predict",
+        "zoo.drawing.animate",
         "zoo.models.verify",
     )
     more = (

@@ -11,8 +11,8 @@ import numpy as np
 from PIL import Image
 
 from components.data.store.writer import prepare
-from components.readers.video import Video
 from registry.subjects import Mask, Subjects, SubjectTrack
+from zoo.tracking.parts.readers.video import Video
 
 WIDTH, HEIGHT = 72, 60
 CLIP_LENGTH = 4

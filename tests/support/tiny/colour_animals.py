@@ -6,13 +6,13 @@ import torch
 from torch import nn
 from torch.nn import functional as F
 
-from components.detectors.centernet import CenterNet
-from components.pipelines.ensemble import Ensemble
 from registry.build import build
 from registry.contract import Encoding
 from zoo.catalog.entry import Entry
 from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
+from zoo.tracking.parts.detectors.centernet import CenterNet
+from zoo.tracking.parts.pipelines.ensemble import Ensemble
 
 SIDE, NUM_FRAMES = 48.0, 24
 

@@ -5,11 +5,11 @@ import numpy as np
 import torch
 from torch.nn import functional as F
 
-from components.detectors.features import Features
-from components.layers.pretrained.attending_backbone import Patches
 from registry.subjects import Mask, Subjects, SubjectTrack
 from tests.support.tiny.recordings import floor
 from zoo.cli import main
+from zoo.tracking.finders.networks.attending_backbone import Patches
+from zoo.tracking.parts.detectors.features import Features
 
 RED, BLUE = (215, 40, 30), (30, 60, 220)
 

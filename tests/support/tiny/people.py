@@ -3,7 +3,7 @@
 import numpy as np
 
 from components.data.synthetic.figures.skeleton import read_skeleton
-from components.rendering.bodies.anatomy import JOINTS
+from zoo.tracking.people.anatomy import JOINTS
 
 TINY_FEATURES = 128  # of two layers of test_vit
 

@@ -5,9 +5,9 @@ import contextlib
 import cv2
 import numpy as np
 
-from components.data.tracking.subjects.find import find_subjects
-from components.data.tracking.subjects.footage import Footage
-from components.detectors.motion import Motion
+from zoo.tracking.finders.subjects.find import find_subjects
+from zoo.tracking.finders.subjects.footage import Footage
+from zoo.tracking.parts.detectors.motion import Motion
 
 WIDTH, HEIGHT = 240, 180
 

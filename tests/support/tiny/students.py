@@ -10,14 +10,14 @@ from torch import nn
 import zoo
 from components.bottlenecks.peak import Peak
 from components.data.media.video_writer import write_video
-from components.data.tracking.students.examples import make_example, save_examples
-from components.pipelines.student import MASK_UPSAMPLING, Student
 from registry.contract import Encoding
 from tests.support.tiny.handheld import BLUE, RED
 from tests.support.tiny.recordings import floor
 from zoo.catalog import index
 from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
+from zoo.tracking.finders.students.examples import make_example, save_examples
+from zoo.tracking.parts.pipelines.student import MASK_UPSAMPLING, Student
 
 SIZE = (240, 120)
 FPS = 12.0

@@ -2,7 +2,7 @@
 
 import numpy as np
 
-from zoo.results.tracks import Tracks
+from zoo.tracking.results.tracks import Tracks
 
 
 def make_tracks(individuals=1):

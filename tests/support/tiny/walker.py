@@ -4,7 +4,7 @@ import cv2
 import numpy as np
 import torch
 
-from components.data.tracking.motion.point_tracker import GRID_SIZE, Transition
+from components.data.motion.point_tracker import GRID_SIZE, Transition
 from components.ops.grid import plane
 
 PERIOD, LENGTH, PATCHES = 20, 60, 24

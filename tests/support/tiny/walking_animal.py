@@ -2,8 +2,8 @@
 
 from components.data.media.video_writer import write_video
 from tests.support.tiny.recordings import animal, floor, walk
-from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
+from zoo.tracking.annotate.session import AnnotationSession
 
 NAMES = ("body", "tail")
 

@@ -9,7 +9,6 @@ import pytest
 import torch
 from safetensors.numpy import save
 
-from components.detectors.tracked import DETR, SAM2_TINY
 from registry.io.downloads import hub_file
 from registry.io.hub_models import COMMITS, download_command, split_revision
 from tests.support.cases import for_each
@@ -20,6 +19,7 @@ from tests.support.paths import ROOT
 from zoo.cli import machine_check
 from zoo.cli.app import main
 from zoo.cli.machine_check import check_machine, redact
+from zoo.tracking.parts.detectors.tracked import DETR, SAM2_TINY
 
 REPO, FILE = "acme/backbone", "model.safetensors"
 

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.readers.walking_mouse import POINTS, write_frames, write_table
-from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
+from zoo.tracking.annotate.session import AnnotationSession
 
 PREPARE = ["prepare", "video", "frames", "--out", "data/mouse", "--workers", "0"]
 PREPARE += ["--set", "autocrop=false"]

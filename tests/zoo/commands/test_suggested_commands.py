@@ -13,7 +13,7 @@ from registry.io import checkpoint
 from tests.support.cases import for_each
 from tests.support.readers.walking_mouse import POINTS, write_frames, write_table
 from zoo.cli import main
-from zoo.training.labels.label_table import open_labelled
+from zoo.tracking.training.labels.label_table import open_labelled
 
 pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="shlex splits as sh does")
 

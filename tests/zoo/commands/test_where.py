@@ -118,7 +118,7 @@ def test_every_source_line_of_the_project_can_be_found():
     # any line that begins so, in a docstring or not: a misplaced one would be lost
     lines = [
         (path, line.strip())
-        for folder in ("components", "registry")
+        for folder in ("components", "registry", "zoo")
         for path in sorted((ROOT / folder).rglob("*.py"))
         for line in path.read_text().splitlines()
         if line.strip().startswith("Source:") and not line.strip().startswith("Source: none")

@@ -20,10 +20,10 @@ from registry.io import checkpoint
 from registry.io.run_record import read_framing
 from tests.support.journey.recordings import as_video, make_frames
 from zoo.cli.app import main
+from zoo.drawing.edit_pose import Editor
 from zoo.models.export import METADATA_KEY
 from zoo.models.preprocess import Preprocess
 from zoo.package.schema import parse_config
-from zoo.rendering.edit_pose import Editor
 
 WIDTH, HEIGHT = 48, 24
 OBLONG = (32, 16)

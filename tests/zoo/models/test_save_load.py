@@ -20,13 +20,13 @@ from tests.support.platforms import posix_only
 from tests.support.tiny.component_arguments import CENTERNET, ENSEMBLE, EXAMPLES
 from tests.support.tiny.discovery import BACKBONE
 from zoo.errors import IntegrityError, PublishRefusedError, UnknownEntryError, WeightsMismatchError
-from zoo.fewshot.recipe import load_recipe
-from zoo.fewshot.training.head_training import finetuning_config
 from zoo.models import load as load_module
 from zoo.models import metadata, preprocess
 from zoo.models.architecture import build_architecture, get_architecture
 from zoo.models.metadata import find_types
 from zoo.models.publishing import save as save_module
+from zoo.tracking.fewshot.recipe import load_recipe
+from zoo.tracking.fewshot.training.head_training import finetuning_config
 
 CONFIGS = ROOT / "configs"
 SMALL = ("keypointgan", "factorized", "fomm", "monkeynet", "imm", "lorenz", "forecast", "i2v")

@@ -13,8 +13,8 @@ import yaml
 from components.data.formats.detect_format import read_labels
 from components.data.media.video_writer import write_video
 from components.datasets.frames import Frames
-from components.readers.deeplabcut import DeepLabCut
-from components.readers.video import Video
+from zoo.tracking.parts.readers.deeplabcut import DeepLabCut
+from zoo.tracking.parts.readers.video import Video
 
 LEVELS = ["scorer", "individuals", "bodyparts", "coords"]
 

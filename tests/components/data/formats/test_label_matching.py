@@ -19,8 +19,8 @@ from components.data.media.video_writer import write_video
 from components.data.sources.label_matching import RecordingFrames, match_frames
 from components.readers.coco import COCO
 from components.readers.sleap import SLEAP
-from components.readers.video import Video
 from tests.support.cases import for_each
+from zoo.tracking.parts.readers.video import Video
 
 SKELETON = sio.Skeleton(["nose"])
 HEADER = "scorer;me;me\nbodyparts;nose;nose\ncoords;x;y\n"

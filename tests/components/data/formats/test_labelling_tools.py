@@ -9,7 +9,6 @@ import pytest
 from components.data.formats.detect_format import read_labels
 from components.data.media.video_writer import write_video
 from components.readers.coco import COCO
-from components.readers.video import Video
 from components.readers.yolo import YOLO
 from tests.support.cases import for_each
 from tests.support.readers.walking_mouse import (
@@ -20,6 +19,7 @@ from tests.support.readers.walking_mouse import (
     write_coco,
     write_frames,
 )
+from zoo.tracking.parts.readers.video import Video
 
 DRAWING = """<line x1="1" y1="1" x2="2" y2="2" data-type="edge" data-node-from="1" data-node-to="2"></line>
 <circle r="1" data-type="element node" data-element-id="1" data-node-id="1" data-label-name="snout"></circle>

@@ -16,7 +16,7 @@ from components.data.formats.limits import MAX_ROWS
 from components.data.media.video_writer import write_video
 from components.datasets.frames import Frames
 from components.readers.sleap import SLEAP
-from components.readers.video import Video
+from zoo.tracking.parts.readers.video import Video
 
 SKELETON = sio.Skeleton(["nose", "tail"], edges=[("nose", "tail")])
 POSE = np.array([[10.0, 12], [20, 22]])

@@ -12,7 +12,6 @@ from components.data.store.label_checks import check_labels
 from components.data.store.reader import FrameStore, read_prepared
 from components.data.store.writer import prepare
 from components.readers.coco import COCO
-from components.readers.video import Video
 from registry.errors import ConfigError
 from tests.support.cases import for_each
 from tests.support.readers.walking_mouse import (
@@ -24,7 +23,8 @@ from tests.support.readers.walking_mouse import (
     write_table,
 )
 from zoo.cli import main
-from zoo.training.labels.label_table import open_labelled
+from zoo.tracking.parts.readers.video import Video
+from zoo.tracking.training.labels.label_table import open_labelled
 
 X, Y = POINTS[..., 0], POINTS[..., 1]
 MISTAKES = [

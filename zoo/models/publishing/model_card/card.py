@@ -95,9 +95,7 @@ model.transfer(source, driving)  # (5, 3, 256, 256) in [0, 1]; tensors may have 
 }
 USAGE_EXAMPLES["pipelines/head_forecast"] = USAGE_EXAMPLES["pipelines/heads"]
 USAGE_IMPORTS = {
-    "pipelines/portrait": (
-        "import zoo\nfrom components.data.synthetic.face_drawing import draw_face"
-    ),
+    "pipelines/portrait": ("import zoo\nfrom zoo.tracking.finders.face_drawing import draw_face"),
     "pipelines/pose_forecast": "import torch\n\nimport zoo",
     "pose-regression": "import torch\n\nimport zoo\nfrom registry.contract import Landmarks",
 }

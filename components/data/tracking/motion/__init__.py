@@ -1,1 +1,0 @@
-"""Classical vision: background subtraction, automatic crops, optical flow."""

@@ -1,0 +1,192 @@
+"""How a loaded model sees pictures, and at which size it draws them.
+
+This file alone chooses the kind of `Canvas`, so the commands can use every model alike.
+"""
+
+import copy
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import cv2
+import numpy as np
+import torch
+from numpy.typing import NDArray
+from torch import Tensor
+
+from components.data.media.recording import Recording
+from components.data.media.resize import Crop, check_crop, fit_image
+from components.data.media.transparency import Colour
+from components.rendering.methods import finds_subject
+from registry.contract import Landmarks, Outputs
+from registry.errors import ConfigError
+from registry.framing import WHITE
+from registry.signatures import find_method
+from registry.type_aliases import PathLike
+from zoo.drawing.canvas import Canvas, SquareCanvas
+from zoo.drawing.clip_files import read_opacity
+from zoo.drawing.display_aspect import Image, resize
+from zoo.drawing.parts.pipelines.articulated import Articulated
+from zoo.drawing.parts.pipelines.head_forecast import HeadForecast
+from zoo.drawing.parts.pipelines.heads import Heads
+from zoo.models.load import as_model
+from zoo.models.model import Model
+from zoo.models.preprocess import Preprocess
+from zoo.models.suitability import warn_if_stretched, warn_if_transparent, warn_if_unusual
+from zoo.tracking.inference.crops.cropping import Cropping, has_learned_crops
+
+MAX_CONTEXT_SIDE = 960  # pixels of the frames before a forecast, which are all in memory
+
+
+def load_for_drawing(model: Model | PathLike, device: str | None) -> tuple[Model, str]:
+    """Return a model in evaluation mode, and its name; the caller's own is never changed."""
+    model, name = as_model(model, device)
+    is_training = any(part.training for part in model.modules())
+    return copy.deepcopy(model).eval() if is_training else model, name
+
+
+class Drawing:
+    """How a loaded model sees pictures, and at which size it draws them.
+
+    Args:
+        model: from ``zoo.load``, with a ``preprocess``.
+        ref: its name, for messages.
+        box: (left, top, width, height) in pixels: the part of each picture to work on. For a model
+            of heads, it only chooses the head.
+
+    Raises:
+        ConfigError, ValueError: the model takes no box, or the box is malformed.
+    """
+
+    def __init__(self, model: Any, ref: str | Path, box: Sequence[int] | None = None) -> None:
+        self._model, self._ref = model, ref
+        self._any_size = getattr(model, "working_size", None) is not None
+        self.preprocess: Preprocess = model.preprocess
+        self._choice: dict[str, Crop] = {}
+        if box is not None and isinstance(model, Heads):
+            self._choice = {"box": to_crop(box, "--box")}
+        elif box is not None:
+            if not has_learned_crops(model):  # whose box takes the place of the finder's
+                self.require_own_size("--box")
+            self.preprocess = replace(self.preprocess, crop=to_crop(box, "--box"), frame_size=None)
+
+    @property
+    def background(self) -> Colour | None:
+        """The colour behind transparent pixels; None for the colours that are stored there."""
+        return WHITE if self.preprocess.background is None else self.preprocess.background_colour
+
+    def require_own_size(self, option: str) -> None:
+        """Refuse an option that pastes into the picture, for a model that draws only its square."""
+        if not self._any_size:
+            raise ConfigError(
+                f"{option} needs a model that renders at the picture's size, and {self._ref} does "
+                "not. Leave it out, use factorized-people, or train a config such as "
+                "fomm_video_warp or factorized_clip."
+            )
+
+    def canvas(self, picture: Image) -> Canvas:
+        """Return the canvas of a picture; raise ValueError if the box goes beyond it."""
+        size, preprocess = (picture.shape[1], picture.shape[0]), self.preprocess
+        check_crop(preprocess.crop, size, "--box, or the model's preprocess.crop")
+        if self._any_size:
+            return Canvas(picture, preprocess.window(size), preprocess.border)
+        return SquareCanvas(*preprocess.fitted(picture))
+
+    def keep_transparent(self, canvas: Canvas, clip: Recording, t: int = 0) -> Canvas:
+        """Give a canvas the opacity of the frame that it was made from, if the model draws that."""
+        if isinstance(self._model, Articulated) and self.background == WHITE:
+            canvas.opacity = read_opacity(clip, t, canvas.picture)
+        return canvas
+
+    def find_subject(self, region: Image, where: str) -> Landmarks:
+        """Return the pose that a model finds by itself; without one, ValueError names ``where``."""
+        pose: Landmarks = self._model.find_subject(self.to_tensor([region]), where, **self._choice)
+        return pose
+
+    def needs_crops(self, clip: Recording) -> bool:
+        """Return whether the model has learned from crops, and the frames of a clip are none."""
+        if finds_subject(self._model) or not has_learned_crops(self._model):
+            return False
+        return self.preprocess.crop is None and not Cropping.of_model(self._model).is_crop(clip)
+
+    def narrow(self, canvas: Canvas) -> Canvas:
+        """Return a canvas; only its window, if the model cannot paste that into the picture."""
+        if self._any_size:
+            return canvas
+        size, border = self.preprocess.image_size, cv2.BORDER_REPLICATE
+        return SquareCanvas(*fit_image(canvas.picture, size, crop=canvas.window, border=border))
+
+    def check(self, pictures: Sequence[Image], name: str | Path) -> None:
+        """Warn if the pictures of an input do not suit the model."""
+        if finds_subject(self._model):  # it takes any picture, and says if it has no subject
+            return
+        size = (self.preprocess.crop or pictures[0].shape[1::-1])[-2:]
+        warn_if_stretched(self._model, np.array([size]), str(name))
+        warn_if_transparent(self._model, Path(name), self.background, "drawing")
+        seen = [self.preprocess.fitted(picture)[0] for picture in pictures]
+        warn_if_unusual(self._model, seen, str(name))
+
+    def reopen(self, fitted: tuple[Image, NDArray[Any]], read: Callable[[], Image]) -> Canvas:
+        """Return a canvas from what ``preprocess.fitted`` gave, or else ``read`` its picture."""
+        return self.canvas(read()) if self._any_size else SquareCanvas(*fitted)
+
+    def to_tensor(self, images: Sequence[Image]) -> Tensor:
+        """Return images as (B, 3, H, W) in [0, 1], on the model's device and in its dtype."""
+        parameter = next(self._model.parameters())
+        batch = torch.from_numpy(np.stack(images)).to(parameter.device)
+        return batch.permute(0, 3, 1, 2).to(parameter.dtype, copy=True).div_(255)
+
+    def remember(self, frame: Image) -> Image:
+        """Return what a forecast needs of a frame before the last one, which is a small copy."""
+        model = self._model
+        has_background = find_method(model, "iter_forecast") and getattr(
+            model, "context_background", False
+        )
+        if isinstance(model, HeadForecast):  # it sees only few frames, and a head may be small
+            return self.canvas(frame).region
+        if has_background:
+            return self.canvas(frame).reduced(MAX_CONTEXT_SIDE).region
+        return self.preprocess.fitted(frame)[0]
+
+    def forecast(
+        self, context: Sequence[Image], canvas: Canvas, steps: int, where: str, **options: Any
+    ) -> Iterable[Outputs]:
+        """Return what follows some frames from `remember`, the last of which is the canvas.
+
+        Each has its ``render``, and its landmarks and layers if the model gives these.
+        """
+        model = self._model
+        iterate = find_method(model, "iter_forecast")
+        size = context[-1].shape[1::-1]  # the images of a folder may differ
+        if isinstance(model, HeadForecast):
+            options |= {"where": where, **self._choice}
+        seen = [resize(frame, size) for frame in context]
+        frames, last = self.to_tensor(seen)[None], self.to_tensor([canvas.region])
+        if draws_own_predictions(model):
+            predictions: Iterable[Outputs] = model.iter_predictions(frames, steps, last, **options)
+            return predictions
+        if not self._any_size:
+            renders = model.forecast(frames, steps, **options).unbind(dim=1)
+        elif iterate is None:
+            raise ConfigError(
+                f"{self._ref} has a working_size, so it needs a method iter_forecast(frames, "
+                "steps, last). Add it, or set working_size to None."
+            )
+        else:
+            renders = iterate(frames, steps, last, **options)  # one at a time; they may be large
+        return (Outputs(render=render) for render in renders)
+
+
+def draws_own_predictions(model: Any) -> bool:
+    """Return whether ``iter_predictions`` gives a model's forecast; a subclass may change that."""
+    names = {"forecast", "iter_forecast", "iter_predictions"}
+    owner = next(base for base in model.pipeline_class.__mro__ if names & vars(base).keys())
+    return "iter_predictions" in vars(owner)
+
+
+def to_crop(box: Sequence[int], flag: str) -> Crop:
+    """Return the box that the user has given with a flag; raise ValueError if it is malformed."""
+    if len(box) != 4 or min(box[2:]) < 1:
+        raise ValueError(f"{flag} {tuple(box)} must be left, top, width and height, in pixels.")
+    return box[0], box[1], box[2], box[3]

@@ -1,0 +1,1 @@
+"""The registered parts of drawing, in one folder for each role."""

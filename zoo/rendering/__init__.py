@@ -1,1 +1,0 @@
-"""Rendering new images with a model: animation, pose editing and forecasts."""

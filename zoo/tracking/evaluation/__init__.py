@@ -1,0 +1,1 @@
+"""Scoring predicted keypoints against labels, and pictures by their keypoints."""

@@ -1,0 +1,1 @@
+"""Locating the subjects of a recording or a picture."""

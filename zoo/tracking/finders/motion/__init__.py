@@ -1,0 +1,1 @@
+"""Tracking the subjects that move before a static background."""

@@ -1,0 +1,1 @@
+"""The pretrained detectors and segmenters that subject finders use."""

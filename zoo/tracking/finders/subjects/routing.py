@@ -1,0 +1,166 @@
+"""Decide which finder takes a recording: the cheapest one that suits it."""
+
+from dataclasses import replace
+from typing import Any
+
+import cv2
+import numpy as np
+
+from components.data.motion.background import median_image
+from components.data.motion.foreground import MIN_CONTRAST, color_difference, edge_strength
+from components.data.store.network_use import announce_network
+from registry.findings import Finding
+from registry.protocols import SubjectFinder
+from registry.subjects import MOTION_FINDER, UNKNOWN, Subjects
+from zoo.tracking.finders.motion.crop_notes import NOTHING_MOVES
+from zoo.tracking.finders.subjects.find import finder_name, select_tracks
+from zoo.tracking.finders.subjects.footage import Footage
+from zoo.tracking.finders.subjects.keyframes import read_keyframes
+from zoo.tracking.finders.subjects.survey import NUM_CUE_FRAMES, NUM_FRAMES, Survey
+
+MIN_FRAME_SIZE = 100  # pixels of the longer side; a smaller frame has too little detail
+GRID_SIZE = (12, 8)  # columns and rows
+MIN_CHANGED_PIXELS = 0.01  # of a cell, for it to count as changed
+# Of the cells. Over a plain background, a camera may move without changing more.
+MAX_CHANGED_CELLS = 0.35
+CUT_PERCENTILE = 85
+NUM_COMPARED_FRAMES = 16
+MIN_EDGE_PIXELS = 0.01  # of a frame; with fewer, it is blank
+MIN_COLOUR = 2.0  # grey levels by which the hue varies over a frame; a lab's camera has none
+# Lengths of what moves before a static camera, as shares of the frame's shorter side.
+SMALL_LENGTH = 0.3  # below it, no network is asked
+LARGE_LENGTH = 0.7  # above it, a subject hides its own background
+MAX_TRACKS_PER_SECOND = 2  # more may be fragments of one body, such as a speaker's hands
+LENGTH_PERCENTILE = 90
+
+
+def route(
+    footage: Footage,
+    motion: SubjectFinder,
+    features: SubjectFinder,
+    tracked: Any = None,
+    student: Any = None,
+) -> Subjects:
+    """Return the subjects that the most suitable of these finders sees.
+
+    Args:
+        footage: the recording, with the user's selection.
+        motion: for a static camera. It is asked first, since it needs no network.
+        features: for the rest, if there is no `tracked`, and for a laboratory where `motion` fails.
+        tracked: a ``detectors/tracked``, for everything but a laboratory's recordings.
+        student: a ``detectors/student``, which takes the long ones among these if it can.
+    """
+    is_told = footage.prompt is not None or footage.selection.labels
+    is_static = not is_told and (_is_tiny(footage) or _has_one_background(footage))
+    static = _ask(motion, footage) if is_static else None
+    if tracked is None:
+        return _improve(static, features, footage)
+    if static and _needs_no_network(static, footage) and not _list_learned(footage):
+        return select_tracks(_improve(static, features, footage), footage)
+    announce_network()
+    survey = tracked.start_survey()
+    if static and _keeps_static(static, footage, survey, tracked):
+        return select_tracks(_improve(static, features, footage), footage)
+    attempt: Subjects = student.follow(footage, survey) if student else Subjects()
+    if attempt.tracks:
+        return attempt
+    found: Subjects = tracked.follow(footage, survey, must_find=static is None)
+    if static and not found.tracks:
+        found = select_tracks(static, footage)
+    return replace(found, notes=[*attempt.notes, *found.notes])
+
+
+def _improve(static: Subjects | None, features: SubjectFinder, footage: Footage) -> Subjects:
+    """Return the answer for a static camera if it is sure, and otherwise ask the other finder."""
+    if static is not None:
+        codes = [note.code for note in static.notes if isinstance(note, Finding)]
+        is_sure = not static.doubt and (NOTHING_MOVES.code not in codes or _is_blank(footage))
+        if is_sure or _is_tiny(footage):
+            return static
+    found = _ask(features, footage)
+    # the answer for a static camera stands, unless the other is clear
+    return static if static is not None and (found.doubt or not found.tracks) else found
+
+
+def _keeps_static(static: Subjects, footage: Footage, survey: Survey, tracked: Any) -> bool:
+    """Return whether the answer for a static camera stands, by a few keyframes.
+
+    All keyframes of an hour in a laboratory would take gigabytes.
+    """
+    is_laboratory = _needs_no_network(static, footage)
+    hides_background = static.tracks and _measure_length(static, footage) >= LARGE_LENGTH
+    if not is_laboratory and (static.doubt or hides_background):
+        return False
+    learned = _list_learned(footage)
+    count = NUM_CUE_FRAMES if learned else NUM_FRAMES
+    sample = read_keyframes(footage, tracked.interval, tracked.max_interval, count)
+    if learned and survey.find_class(sample, learned):
+        return False
+    if is_laboratory:
+        return True
+    if static.tracks:
+        return not survey.knows_subject(sample)
+    # Over a plain floor, a panning camera looks static, and motion then has no answer to lose.
+    return not survey.knows_subject(sample, share=0)
+
+
+def _list_learned(footage: Footage) -> list[str]:
+    """Return the detector's classes that a model has learned, unless the user has chosen."""
+    selection = footage.selection
+    return [] if selection else [each for each in selection.learned_labels if each != UNKNOWN]
+
+
+def _needs_no_network(static: Subjects, footage: Footage) -> bool:
+    """Return whether a static camera's recording is like a laboratory's, or has too few pixels."""
+    seconds = max(footage.num_frames / footage.fps, 1)
+    is_steady = len(static.tracks) <= MAX_TRACKS_PER_SECOND * seconds
+    has_small_subjects = is_steady and _measure_length(static, footage) < SMALL_LENGTH
+    return has_small_subjects or _is_monochrome(footage) or _is_tiny(footage)
+
+
+def _measure_length(static: Subjects, footage: Footage) -> float:
+    """Return the length of the longest subject that motion shows; infinite without a sure one."""
+    if static.doubt or not static.tracks:
+        return np.inf
+    lengths = np.concatenate([track.boxes[:, 2:].max(axis=1) for track in static.tracks])
+    side = min(footage.picture_samples.shape[1:3]) * footage.small.scale
+    return float(np.nanpercentile(lengths, LENGTH_PERCENTILE) / side)
+
+
+def _is_monochrome(footage: Footage) -> bool:
+    frame = footage.picture_samples[len(footage.picture_samples) // 2].astype(np.float32)
+    hues = frame - frame.mean(axis=-1, keepdims=True)
+    return bool(hues.std(axis=(0, 1)).mean() < MIN_COLOUR)
+
+
+def _ask(finder: SubjectFinder, footage: Footage) -> Subjects:
+    if finder_name(finder) != MOTION_FINDER:  # any other may load one
+        announce_network()
+    found = finder.find(footage)
+    return replace(found, finder=found.finder or finder_name(finder))
+
+
+def _has_one_background(footage: Footage) -> bool:
+    camera = footage.camera
+    if camera.takes_photographs:
+        return False
+    if camera.is_static:
+        return True
+    frames = footage.picture_samples[:: max(len(footage.samples) // NUM_COMPARED_FRAMES, 1)]
+    background = median_image(frames)
+    shares = []
+    for frame in frames:
+        is_changed = color_difference(frame, background) > MIN_CONTRAST
+        cells = cv2.resize(is_changed.astype(np.float32), GRID_SIZE, interpolation=cv2.INTER_AREA)
+        shares.append((cells > MIN_CHANGED_PIXELS).mean())
+    # a short shot counts, but not a hand that passes over the lens
+    return bool(np.percentile(shares, CUT_PERCENTILE if camera.cuts else 50) <= MAX_CHANGED_CELLS)
+
+
+def _is_tiny(footage: Footage) -> bool:
+    """Return whether frames have too little detail for a network."""
+    return bool(max(footage.samples.shape[1:3]) < MIN_FRAME_SIZE)
+
+
+def _is_blank(footage: Footage) -> bool:
+    return bool((edge_strength(footage.samples[0]) > 2 * MIN_CONTRAST).mean() < MIN_EDGE_PIXELS)

@@ -1,0 +1,1 @@
+"""The registered parts of tracking, in one folder for each role."""

@@ -1,0 +1,1 @@
+"""The joints of a person, and fitting a skeleton to them."""

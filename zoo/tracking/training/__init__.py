@@ -1,0 +1,1 @@
+"""Preparing recordings and labels for training, and training the parts of a recipe."""
