@@ -6,7 +6,7 @@ from torch import Tensor, nn
 from torchvision.transforms.v2.functional import rgb_to_grayscale
 
 from components.data.motion.optical_flow import make_fine_flow
-from components.ops.flow import to_contract
+from components.ops.flow import normalize_flow
 from registry.roles import MOTIONS
 from registry.testing.example_inputs import Example
 
@@ -54,7 +54,7 @@ class DisFlow(nn.Module):
         )
         pairs = zip(first.contiguous().numpy(), second.contiguous().numpy(), strict=True)
         flow = np.stack([estimate(*pair) for pair in pairs])
-        return to_contract(torch.from_numpy(flow).to(driving).movedim(-1, 1))
+        return normalize_flow(torch.from_numpy(flow).to(driving).movedim(-1, 1))
 
     def example(self, make: Example) -> tuple[Tensor, ...]:
         return make.image(), make.image()

@@ -12,7 +12,7 @@ from components.ops.gaussians import circular, mahalanobis
 from components.ops.grid import at_least_float32
 
 
-def to_contract(flow: Tensor) -> Tensor:
+def normalize_flow(flow: Tensor) -> Tensor:
     """Convert displacements from pixels of the field to normalized units (the image is 2 wide).
 
     Shapes:

@@ -10,7 +10,7 @@ from torch.nn import functional as F
 from torchvision.ops import FrozenBatchNorm2d
 
 from components.ops.backend.transfer import NonBlockingUploads
-from components.ops.flow import to_contract
+from components.ops.flow import normalize_flow
 from components.ops.grid import at_least_float32
 from registry.errors import ConfigError
 from registry.io.downloads import local_state_dict, torchvision_state_dict
@@ -71,7 +71,7 @@ class Raft(nn.Module):
         images = [2 * _resize(x.float(), size) - 1 for x in (image, other)]
         with NonBlockingUploads() if image.is_cuda else nullcontext():  # of torchvision's grids
             flow = self.net(*images, self.updates)
-        resized = _resize(to_contract(flow[-1]), [height, width])
+        resized = _resize(normalize_flow(flow[-1]), [height, width])
         return resized.to(at_least_float32(image).dtype)
 
 

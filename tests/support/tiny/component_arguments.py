@@ -1,6 +1,6 @@
 """Small constructor arguments for each registered component."""
 
-from tests.support.paths import ROOT
+from tests.support.paths import PART_FILES, ROOT
 
 EDGES = ((0, 1), (1, 2), (1, 3))
 SKELETON = dict(type="rasterizers/skeleton", edges=EDGES, image_size=32)
@@ -69,7 +69,7 @@ HOURGLASS = dict(width=4, max_width=8, depth=2)
 RELEASES = sorted(
     file.stem
     for file in (ROOT / "tests/support/readers").glob("[!_]*.py")
-    if (ROOT / f"components/readers/{file.name}").is_file()
+    if f"readers/{file.stem}" in PART_FILES
 )
 FILE = {"coco": "/person_keypoints.json", "sleap": "/flies.slp"}
 # One row per component: constructor arguments for registry.check, small enough for a CPU.

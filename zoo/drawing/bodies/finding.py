@@ -15,12 +15,12 @@ from zoo.tracking.finders.pose_search import (
     FILLED_SHARE,
     MAX_LOOKS,
     MAX_MISFIT,
-    MIN_PERSON_RATING,
+    MIN_PERSON_CONFIDENCE,
     MIN_POINT_SCORE,
     MIN_SIDE,
+    CropBox,
     PersonSearch,
-    Square,
-    rate_poses,
+    pose_confidence,
 )
 from zoo.tracking.people.anatomy import (
     ANKLES,
@@ -56,9 +56,9 @@ class PersonFinder:
 
     def find(self, picture: Tensor) -> Landmarks | None:
         """Return the pose of the most prominent person; None if there is nobody."""
-        half, seen = get_half_size(picture), list[tuple[Square, Landmarks]]()
+        half, seen = get_half_size(picture), list[tuple[CropBox, Landmarks]]()
 
-        def look(square: Square) -> Array:
+        def look(square: CropBox) -> Array:
             center, side = half.new_tensor(square.center) + 0.5 - half, half.new_tensor(square.side)
             seen.append((square, pose := self._look_at(picture, _to_window(center, side, half))))
             xy = (pose.xy[0] + 1) * half - 0.5
@@ -66,9 +66,9 @@ class PersonFinder:
 
         frame = (255 * picture[0].float().movedim(0, -1)).round().byte().cpu().numpy()
         for main in self._search.find(frame, look, count=1):
-            first = next(pose for square, pose in seen if square is main.square)
+            first = next(pose for square, pose in seen if square is main.box)
             fitted = self._look_closely(picture, first)
-            return fitted if rate(fitted) >= MIN_PERSON_RATING else first
+            return fitted if rate(fitted) >= MIN_PERSON_CONFIDENCE else first
         return None
 
     def follow(self, picture: Tensor, last: Landmarks | None) -> Landmarks | None:
@@ -79,7 +79,7 @@ class PersonFinder:
     def find_near(self, picture: Tensor, other: Landmarks) -> Landmarks | None:
         """Return the pose near that of a neighbouring frame; None if nobody is there."""
         pose = self._look_closely(picture, self._look_at(picture, _fit_window(other)))
-        return pose if rate(pose) >= MIN_PERSON_RATING else None
+        return pose if rate(pose) >= MIN_PERSON_CONFIDENCE else None
 
     def look_at_whole(self, picture: Tensor) -> Landmarks:
         """Return whatever pose the picture gives as one crop."""
@@ -96,7 +96,7 @@ class PersonFinder:
         for _ in range(MAX_LOOKS - 1):
             window, fitting = pose.extra["window"][0], _fit_window(pose)
             misfit = ((fitting - window).abs().sum(dim=1) / window.diagonal()).max() / 2
-            if misfit <= MAX_MISFIT or rate(pose) < MIN_PERSON_RATING / 2:
+            if misfit <= MAX_MISFIT or rate(pose) < MIN_PERSON_CONFIDENCE / 2:
                 break
             pose = self._look_at(picture, fitting)
         return pose
@@ -104,7 +104,7 @@ class PersonFinder:
 
 def rate(pose: Landmarks) -> float:
     """Return how clearly one pose is that of a person, from 0 to 1."""
-    return float(rate_poses(need(pose, "extra.confidence")[0].detach().float().cpu().numpy()))
+    return float(pose_confidence(need(pose, "extra.confidence")[0].detach().float().cpu().numpy()))
 
 
 def _fit_window(pose: Landmarks) -> Tensor:

@@ -164,11 +164,11 @@ def _locate_head(model: Heads, video: VideoReader) -> str | None:
 
 
 def _locate_subject(model: Model, video: VideoReader) -> str | None:
-    """Return the box of a student's surest sighting in a few frames; None if none is sure."""
+    """Return the box of a student's surest detection in a few frames; None if none is sure."""
     numbers = _choose_sought_frames(len(video))
     with eval_mode(model):
-        sightings = map(make_observer(model).search, video.pick(numbers))
-        sure = [(found, t) for found, t in zip(sightings, numbers) if found and found.is_sure]
+        detections = map(make_observer(model).search, video.pick(numbers))
+        sure = [(found, t) for found, t in zip(detections, numbers) if found and found.is_sure]
     if not sure:
         return None
     found, number = max(sure, key=lambda pair: pair[0].presence)

@@ -1,6 +1,6 @@
-"""Locate the subjects of one picture by the poses that a network finds in squares of it.
+"""Locate the subjects of one picture by the poses that a network finds in boxes of it.
 
-A detector alone also answers to furniture, and a network finds some pose in any crop. So squares
+A detector alone also answers to furniture, and a network finds some pose in any crop. So boxes
 are proposed, and one counts only if its pose is clear. Predicting, drawing and judging share this
 search, and thus agree on who is there and who comes first. Coordinates are in pixels, with the
 centre of the first pixel at 0.
@@ -20,50 +20,50 @@ from registry.type_aliases import Array
 
 MAX_LOOKS = 3  # at one subject
 MAX_MISFIT = 0.12
-ENOUGH_CLARITY = 0.8  # no other square would show the subject much better
-MAX_RATING_GAIN = 0.1  # by a better square; a pose that lacks more does not lead to a subject
-MAX_MISSES = 3  # squares of one round that show nobody
+SUFFICIENT_CONFIDENCE = 0.8  # no other box would show the subject much better
+MAX_CONFIDENCE_GAIN = 0.1  # by a better box; a pose that lacks more does not lead to a subject
+MAX_MISSES = 3  # boxes of one round that show nobody
 MIN_SIDE = 16  # pixels
-MIN_POINT_SCORE = 0.15  # of a point that a square must hold
-MIN_MARGIN, WIDENING = 0.1, 0.25  # in sides: between a pose and its square, and what is else added
+MIN_POINT_SCORE = 0.15  # of a point that a box must hold
+MIN_MARGIN, WIDENING = 0.1, 0.25  # in sides: between a pose and its box, and what is else added
 SAME_POSE_DISTANCE = 0.1  # the median distance between the points of two poses, in sides
-NEAR_POINT_DISTANCE = 0.15  # in sides; a square whose centre is so near two points is on that body
+NEAR_POINT_DISTANCE = 0.15  # in sides; a box whose centre is so near two points is on that body
 
-# A person's pose needs the first rating in a square that the detector is sure of, and elsewhere the
-# second. Rooms rate up to 0.3, and horses or birds up to about 0.7.
-MIN_PERSON_RATING, MIN_UNAIDED_RATING = 0.6, 0.7
+# Minimum pose confidence in a box of a confident detection, and in any other box. Empty rooms
+# reach 0.3, and horses or birds up to about 0.7.
+MIN_PERSON_CONFIDENCE, MIN_UNAIDED_CONFIDENCE = 0.6, 0.7
 FILLED_SHARE = 0.74  # of a crop's side by a person's joints, as in training
-# The sides of the squares that the detector looks for, as shares of the picture's longer side. It
+# The sides of the boxes that the detector looks for, as shares of the picture's longer side. It
 # covers about a factor of two around each, and the smallest takes 36 times as long as the first.
 LARGE_SHARE, SMALL_SHARES = 0.6, (0.25, 0.1)
 MIN_SOUGHT_SIDE = 48  # pixels; a smaller person has no clear joints
 MIN_DETECTION_SCORE, SURE_DETECTION_SCORE = 0.12, 0.35
-COMPANION_SCORE_RATIO = 0.5  # to the best score, from which a square is always worth a look
+COMPANION_SCORE_RATIO = 0.5  # to the best score, from which a box is always worth a look
 
-MAX_SLIDE = 0.4  # between two squares along an oblong picture, in their side
+MAX_SLIDE = 0.4  # between two boxes along an oblong picture, in their side
 
 
-class Square(NamedTuple):
+class CropBox(NamedTuple):
     """The place of a crop: its centre (2,) and its side."""
 
     center: Array
     side: float
 
 
-class Sighting(NamedTuple):
-    """A square, and the peaks (K, P, 3) of its keypoints: x, y and score, the best peak first."""
+class PoseDetection(NamedTuple):
+    """A box, and the peaks (K, P, 3) of its keypoints: x, y and score, the best peak first."""
 
-    square: Square
+    box: CropBox
     peaks: Array
 
     @property
-    def rating(self) -> float:
-        """How clearly it shows a subject, from 0 to 1; see `rate_poses`."""
-        return float(rate_poses(self.peaks[:, 0, 2]))
+    def confidence(self) -> float:
+        """How clearly it shows a subject, from 0 to 1; see `pose_confidence`."""
+        return float(pose_confidence(self.peaks[:, 0, 2]))
 
     @property
-    def clarity(self) -> float:
-        """The mean of the better half of all scores; unlike the rating, it prefers a whole pose."""
+    def full_confidence(self) -> float:
+        """The mean of the better half of all scores; unlike `confidence`, it counts absent ones."""
         scores = np.sort(self.peaks[:, 0, 2])
         return float(scores[len(scores) // 2 :].mean())
 
@@ -76,23 +76,23 @@ class Sighting(NamedTuple):
 
 
 class Proposal(NamedTuple):
-    """A square to look at, and the rating that its pose needs.
+    """A box to look at, and the confidence that its pose needs.
 
     Attributes:
         is_guess: whether no detector has placed it, so that it must be fitted to its pose.
         is_faint: whether it is worth a look only while subjects are missing.
     """
 
-    square: Square
-    min_rating: float
+    box: CropBox
+    min_confidence: float
     is_guess: bool = False
     is_faint: bool = False
 
 
-Look = Callable[[Square], Array]  # gives the peaks of a `Sighting`
+Look = Callable[[CropBox], Array]  # gives the peaks of a `PoseDetection`
 
 
-def rate_poses(scores: Array) -> Array:
+def pose_confidence(scores: Array) -> Array:
     """Return the mean of the better half of keypoint scores (..., K); the rest may be hidden.
 
     Keypoints of which there is no trace do not count, so that a person can end at the chest. But
@@ -106,81 +106,85 @@ def rate_poses(scores: Array) -> Array:
 
 @dataclass(frozen=True, kw_only=True)
 class PoseSearch(ABC):
-    """Looks at proposed squares, fits each to its pose, and keeps those that show a subject.
+    """Looks at proposed boxes, fits each to its pose, and keeps those that show a subject.
 
     Attributes:
-        min_rating: what a pose needs where there is reason to expect one.
-        max_misfit: in sides of a square; one that is further from where its pose calls for it is
+        min_confidence: what a pose needs where there is reason to expect one.
+        max_misfit: in sides of a box; one that is further from where its pose calls for it is
             placed again.
     """
 
-    min_rating: float
+    min_confidence: float
     max_misfit: float = MAX_MISFIT
 
     def find(
-        self, image: Array, look: Look, count: int | None = None, near: Square | None = None
-    ) -> list[Sighting]:
+        self, image: Array, look: Look, count: int | None = None, near: CropBox | None = None
+    ) -> list[PoseDetection]:
         """Return the subjects of a picture (H, W, 3) uint8 RGB, the most prominent first.
 
         Args:
-            look: runs the network on a square of this picture.
+            look: runs the network on a box of this picture.
             count: how many subjects are expected, and kept; None keeps all that turn up.
             near: where a single subject was a moment ago. If it still is, nothing else is tried.
         """
         size = np.array(image.shape[1::-1])
         if near is not None:
-            again = self._look_closely(look, Proposal(near, self.min_rating, True))
-            if again.rating >= self.min_rating:
+            again = self._look_closely(look, Proposal(near, self.min_confidence, True))
+            if again.confidence >= self.min_confidence:
                 return [again]
-        found, doubtful = list[Sighting](), list[Sighting]()
+        found, doubtful = list[PoseDetection](), list[PoseDetection]()
         for proposals in self._propose(image, found, count or 1):
             num_misses = 0
             for proposal in proposals:
                 if num_misses == MAX_MISSES or (proposal.is_faint and len(found) >= (count or 1)):
                     break
-                if not proposal.is_guess and any(_lies_on(proposal.square, e) for e in found):
+                if not proposal.is_guess and any(_lies_on(proposal.box, e) for e in found):
                     continue
-                sighting = self._look_closely(look, proposal)
-                if sighting.rating >= proposal.min_rating:
-                    _add_or_improve(found, self._widen(look, sighting, proposal, size))
-                elif sighting.rating >= self.min_rating:
-                    doubtful.append(sighting)
+                detection = self._look_closely(look, proposal)
+                if detection.confidence >= proposal.min_confidence:
+                    _add_or_improve(found, self._widen(look, detection, proposal, size))
+                elif detection.confidence >= self.min_confidence:
+                    doubtful.append(detection)
                 else:
                     num_misses += 1
         found.sort(key=lambda each: -_measure_prominence(each, size))
         if found:  # a subject that is clear is a reason to expect others
-            for sighting in doubtful:
-                _add_or_improve(found, sighting)
+            for detection in doubtful:
+                _add_or_improve(found, detection)
         return found[:count]
 
     @abstractmethod
     def _propose(
-        self, image: Array, found: Sequence[Sighting], count: int
+        self, image: Array, found: Sequence[PoseDetection], count: int
     ) -> Iterator[Sequence[Proposal]]:
-        """Yield rounds of squares, the likeliest first, while the growing ``found`` needs them."""
+        """Yield rounds of boxes, the likeliest first, while the growing ``found`` needs them."""
 
     @abstractmethod
-    def _fit_square(self, sighting: Sighting) -> Square:
-        """Return the square in which the network would have learned this pose."""
+    def _fit_box(self, detection: PoseDetection) -> CropBox:
+        """Return the box in which the network would have learned this pose."""
 
-    def _look_closely(self, look: Look, proposal: Proposal) -> Sighting:
+    def _look_closely(self, look: Look, proposal: Proposal) -> PoseDetection:
         """Return the best of a few looks, each of which is fitted to the pose of the one before."""
-        seen = [Sighting(proposal.square, look(proposal.square))]
-        if not proposal.is_guess:  # the detector places a square better than an unclear pose does
+        seen = [PoseDetection(proposal.box, look(proposal.box))]
+        if not proposal.is_guess:  # the detector places a box better than an unclear pose does
             return seen[0]
-        promising = proposal.min_rating - MAX_RATING_GAIN
-        while len(seen) < MAX_LOOKS and seen[-1].rating >= promising:
-            (center, side), fitting = seen[-1].square, self._fit_square(seen[-1])
+        promising = proposal.min_confidence - MAX_CONFIDENCE_GAIN
+        while len(seen) < MAX_LOOKS and seen[-1].confidence >= promising:
+            (center, side), fitting = seen[-1].box, self._fit_box(seen[-1])
             misfit = np.abs(fitting.center - center).max() + abs(fitting.side - side) / 2
             if misfit <= self.max_misfit * side:
                 break
-            seen.append(Sighting(fitting, look(fitting)))
-        # Of clear poses, the last has the best square.
-        return max(reversed(seen), key=lambda each: min(each.clarity, ENOUGH_CLARITY))
+            seen.append(PoseDetection(fitting, look(fitting)))
+        # Of clear poses, the last has the best box.
+        return max(
+            reversed(seen), key=lambda each: min(each.full_confidence, SUFFICIENT_CONFIDENCE)
+        )
 
-    def _widen(self, look: Look, seen: Sighting, proposal: Proposal, size: Array) -> Sighting:
-        """Look beyond a detector's square, if that may have cut off points of a clear pose."""
-        (center, side), (low, high) = seen.square, seen.extent
+    def _widen(
+        self, look: Look, seen: PoseDetection, proposal: Proposal, size: Array
+    ) -> PoseDetection:
+        """Look beyond a detector's box, if that may have cut off points of a clear pose."""
+        (center, side), (low, high) = seen.box, seen.extent
         if proposal.is_guess or seen.peaks[:, 0, 2].min() >= MIN_POINT_SCORE:
             return seen
         start, stop, margin = center - side / 2, center + side / 2, MIN_MARGIN * side
@@ -189,8 +193,10 @@ class PoseSearch(ABC):
         if not (cuts_start | cuts_stop).any():
             return seen
         shift = WIDENING * side / 2 * (1.0 * cuts_stop - cuts_start)
-        wider = Square(center + shift, (1 + WIDENING) * side)
-        return max(seen, Sighting(wider, look(wider)), key=lambda each: each.peaks[:, 0, 2].mean())
+        wider = CropBox(center + shift, (1 + WIDENING) * side)
+        return max(
+            seen, PoseDetection(wider, look(wider)), key=lambda each: each.peaks[:, 0, 2].mean()
+        )
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -201,52 +207,54 @@ class PersonSearch(PoseSearch):
     a thirtieth of the picture's longer side are missed.
 
     Attributes:
-        detector: proposes the squares. Without one, only the whole picture is tried.
+        detector: proposes the boxes. Without one, only the whole picture is tried.
     """
 
     detector: InstanceDetector | None
-    min_rating: float = MIN_PERSON_RATING
-    max_misfit: float = 2 * MAX_MISFIT  # raised arms change the square, but not the joints found
+    min_confidence: float = MIN_PERSON_CONFIDENCE
+    max_misfit: float = 2 * MAX_MISFIT  # raised arms change the box, but not the joints found
 
     def _propose(
-        self, image: Array, found: Sequence[Sighting], count: int
+        self, image: Array, found: Sequence[PoseDetection], count: int
     ) -> Iterator[Sequence[Proposal]]:
         size = np.array(image.shape[1::-1])
         length = float(size.max())
         yield self._detect(image, LARGE_SHARE * length)
-        if not any(each.clarity >= ENOUGH_CLARITY for each in found):
+        if not any(each.full_confidence >= SUFFICIENT_CONFIDENCE for each in found):
             # The detector misses a person who is very near, and misplaces one who is upside down.
-            yield [Proposal(Square((size - 1) / 2, length), MIN_UNAIDED_RATING, True)]
+            yield [Proposal(CropBox((size - 1) / 2, length), MIN_UNAIDED_CONFIDENCE, True)]
         for side in (share * length for share in SMALL_SHARES):
             # The companions of a small person are small too, and show better at their own size.
-            is_done = len(found) >= count and max(each.square.side for each in found) > 1.5 * side
+            is_done = len(found) >= count and max(each.box.side for each in found) > 1.5 * side
             if is_done or side < MIN_SOUGHT_SIDE:
                 return
             yield self._detect(image, side)
 
     def _detect(self, image: Array, side: float) -> list[Proposal]:
-        """Return the detector's squares of about a side, the best first."""
+        """Return the detector's boxes of about a side, the best first."""
         if self.detector is None:
             return []
         usual = self.detector.crop_sides[1] if self.detector.crop_sides else max(image.shape)
         [found] = self.detector.find_instances([image], MIN_DETECTION_SCORE, side / usual)
-        squares = map(Square, found.centers, found.sides.tolist())
-        ratings = np.where(found.scores < SURE_DETECTION_SCORE, MIN_UNAIDED_RATING, self.min_rating)
+        boxes = map(CropBox, found.centers, found.sides.tolist())
+        confidences = np.where(
+            found.scores < SURE_DETECTION_SCORE, MIN_UNAIDED_CONFIDENCE, self.min_confidence
+        )
         # People who stand close together all get low scores.
         least = min(
             SURE_DETECTION_SCORE, COMPANION_SCORE_RATIO * float(found.scores.max(initial=0))
         )
-        rows = zip(squares, ratings.tolist(), (found.scores < least).tolist())
-        return [Proposal(square, rating, is_faint=is_faint) for square, rating, is_faint in rows]
+        rows = zip(boxes, confidences.tolist(), (found.scores < least).tolist())
+        return [Proposal(box, confidence, is_faint=is_faint) for box, confidence, is_faint in rows]
 
-    def _fit_square(self, sighting: Sighting) -> Square:
-        low, high = sighting.extent
-        return Square((low + high) / 2, max(float((high - low).max()) / FILLED_SHARE, MIN_SIDE))
+    def _fit_box(self, detection: PoseDetection) -> CropBox:
+        low, high = detection.extent
+        return CropBox((low + high) / 2, max(float((high - low).max()) / FILLED_SHARE, MIN_SIDE))
 
 
 @dataclass(frozen=True, kw_only=True)
 class UsualPoseSearch(PoseSearch):
-    """Finds one subject without a detector, by moving a square until its points lie as usual.
+    """Finds one subject without a detector, by moving a box until its points lie as usual.
 
     The subject must be about as large as the picture's shorter side.
 
@@ -259,7 +267,7 @@ class UsualPoseSearch(PoseSearch):
     weights: Array
 
     def _propose(
-        self, image: Array, found: Sequence[Sighting], count: int
+        self, image: Array, found: Sequence[PoseDetection], count: int
     ) -> Iterator[Sequence[Proposal]]:
         size = np.array(image.shape[1::-1])
         side = float(size.min())
@@ -269,40 +277,40 @@ class UsualPoseSearch(PoseSearch):
             if found:
                 return
             center = (size - 1) / 2 + reach * step / max(num_steps, 1)
-            yield [Proposal(Square(center, side), self.min_rating, True)]
+            yield [Proposal(CropBox(center, side), self.min_confidence, True)]
 
-    def _fit_square(self, sighting: Sighting) -> Square:
-        """Return the shift and scale from the usual places to the points, by least squares."""
-        xy, weights = sighting.peaks[:, 0, :2], self.weights * sighting.peaks[:, 0, 2]
+    def _fit_box(self, detection: PoseDetection) -> CropBox:
+        """Return the shift and scale from the usual places to the points, by least boxes."""
+        xy, weights = detection.peaks[:, 0, :2], self.weights * detection.peaks[:, 0, 2]
         middle, usual_middle = (np.average(each, 0, weights) for each in (xy, self.usual_xy))
         usual = self.usual_xy - usual_middle
         scale = np.sum(weights @ (usual * (xy - middle))) / np.sum(weights @ usual**2)
         scale = max(float(scale), MIN_SIDE / 2)
-        return Square(middle - scale * usual_middle, 2 * scale)
+        return CropBox(middle - scale * usual_middle, 2 * scale)
 
 
-def _lies_on(square: Square, known: Sighting) -> bool:
-    """Return whether a square is around a subject that is known, or around a part of it."""
+def _lies_on(box: CropBox, known: PoseDetection) -> bool:
+    """Return whether a box is around a subject that is known, or around a part of it."""
     xy = known.peaks[known.peaks[:, 0, 2] >= MIN_POINT_SCORE, 0, :2]
-    distances = np.linalg.norm(xy - square.center, axis=1) / known.square.side
+    distances = np.linalg.norm(xy - box.center, axis=1) / known.box.side
     return int((distances < NEAR_POINT_DISTANCE).sum()) >= 2
 
 
-def _add_or_improve(found: list[Sighting], new: Sighting) -> None:
-    """Add a subject to those found; of two sightings of the same one, keep the clearer."""
+def _add_or_improve(found: list[PoseDetection], new: PoseDetection) -> None:
+    """Add a subject to those found; of two detections of the same one, keep the clearer."""
     for index, known in enumerate(found):
         distances = np.linalg.norm(known.peaks[:, 0, :2] - new.peaks[:, 0, :2], axis=-1)
         # Where the network sees no joint, it puts one anywhere.
         is_shown = np.minimum(known.peaks[:, 0, 2], new.peaks[:, 0, 2]) >= MIN_POINT_SCORE
-        limit = SAME_POSE_DISTANCE * min(known.square.side, new.square.side)
+        limit = SAME_POSE_DISTANCE * min(known.box.side, new.box.side)
         if is_shown.any() and np.median(distances[is_shown]) < limit:
-            found[index] = max(known, new, key=lambda each: each.clarity)
+            found[index] = max(known, new, key=lambda each: each.full_confidence)
             return
     found.append(new)
 
 
-def _measure_prominence(sighting: Sighting, size: Array) -> float:
+def _measure_prominence(detection: PoseDetection, size: Array) -> float:
     """Return a number that is high for a subject that is clear, large and in the middle."""
-    low, high = sighting.extent
+    low, high = detection.extent
     off_centre = np.linalg.norm((low + high + 1) / size - 1)
-    return float(sighting.clarity**2 * np.linalg.norm(high - low) / (1 + off_centre))
+    return float(detection.full_confidence**2 * np.linalg.norm(high - low) / (1 + off_centre))

@@ -330,7 +330,7 @@ class Predictor:
         if search is not None:
             if not is_video:
                 return SearchChain(detection, pose, search=search)
-            detection = replace(detection, min_rating=search.min_rating)
+            detection = replace(detection, min_confidence=search.min_confidence)
         if is_video and num_frames and thresholds.zoom_frame_interval > 1:
             num_samples = min(num_samples, math.ceil(num_frames / thresholds.zoom_frame_interval))
         zoom = choose_zoom(detection, pose, sample(num_samples) if sample else [], is_video)

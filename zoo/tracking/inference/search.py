@@ -158,8 +158,10 @@ def choose_pose_search(model: Model) -> PoseSearch | None:
         return PersonSearch(detector=detector) if is_for_people else None
     if not model.min_rating or model.usual_pose is None:
         return None
-    usual, rating = model.usual_pose.float().cpu().numpy(), model.min_rating
-    return UsualPoseSearch(min_rating=rating, usual_xy=usual[:, :2], weights=usual[:, 2])
+    usual = model.usual_pose.float().cpu().numpy()
+    return UsualPoseSearch(
+        min_confidence=model.min_rating, usual_xy=usual[:, :2], weights=usual[:, 2]
+    )
 
 
 def with_shortcuts(chain: Chain, looks_ahead: bool) -> Chain:

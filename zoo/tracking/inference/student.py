@@ -17,7 +17,7 @@ from zoo.tracking.finders.students.following import (
     Follower,
     History,
     Observer,
-    Sighting,
+    SubjectDetection,
 )
 from zoo.tracking.inference.chain.backend import Mapper
 from zoo.tracking.inference.chain.cuts import split_scenes
@@ -81,15 +81,15 @@ class StudentChain(Chain):
         for number, scene in split_scenes(frames):
             follower = (self.restart() if number else self).follower or Follower(self.observer)
             images = (self._cut([frame])[0].image for frame in scene)
-            sightings = follower.follow(images) if self.is_ordered else map(follower.find, images)
-            yield from map(self._to_step, sightings)
+            detections = follower.follow(images) if self.is_ordered else map(follower.find, images)
+            yield from map(self._to_step, detections)
 
     def step(self, frames: Sequence[Frame]) -> Step:
         """Return the subject in one further frame, without going back."""
         [frame], follower = frames, self.follower or Follower(self.observer)
         return self._to_step(follower.step(frame.image))
 
-    def _look_at_crop(self, crop: Frame) -> Sighting | None:
+    def _look_at_crop(self, crop: Frame) -> SubjectDetection | None:
         """Return what a crop shows; only its points are in pixels of the recording."""
         assert crop.affine is not None
         height, width = crop.image.shape[:2]
@@ -100,7 +100,7 @@ class StudentChain(Chain):
         found.points[:, :2] = to_pixels(normalized, crop.affine)
         return found
 
-    def _to_step(self, found: Sighting | None, has_mask: bool = True) -> Step:
+    def _to_step(self, found: SubjectDetection | None, has_mask: bool = True) -> Step:
         if found is None:
             nothing = Estimates.of_frame(np.zeros(0), np.zeros(0), np.zeros((0, *self.pose.shape)))
             return Step([nothing], [NO_DETECTIONS], None)
@@ -115,12 +115,14 @@ class StudentChain(Chain):
             seen = replace(seen, masks=np.array([mask], object))
         return Step([seen], [NO_DETECTIONS], None)
 
-    def _recall(self, earlier: Estimates, row: int) -> Sighting:
-        """Return as much of a stored sighting as a follower needs."""
+    def _recall(self, earlier: Estimates, row: int) -> SubjectDetection:
+        """Return as much of a stored detection as a follower needs."""
         assert earlier.masks is not None
         (x, y), mask = self.origin, earlier.masks[row]
         left, top, width, height = mask.window
         window, pixels = (left - x, top - y, width, height), mask.to_pixels()
         box = mask_box(pixels, window)
         assert box is not None
-        return Sighting(window, pixels, box, earlier.peaks[row, :, 0], float(earlier.scores[row]))
+        return SubjectDetection(
+            window, pixels, box, earlier.peaks[row, :, 0], float(earlier.scores[row])
+        )

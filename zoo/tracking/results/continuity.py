@@ -36,18 +36,18 @@ def number_stretches(
     """
     frames, xy = np.arange(len(xy))[predicted], xy[predicted]
     is_seen = np.isfinite(xy[..., 0]).any(axis=2)
-    sightings = [np.flatnonzero(column) for column in is_seen.T]
+    detections = [np.flatnonzero(column) for column in is_seen.T]
     is_first = np.zeros(xy.shape[:2], bool)
     if sizes is not None:
         is_first[1:] = np.diff(sizes[frames], axis=0).any(axis=1, keepdims=True)
-    for n, rows in enumerate(sightings):
+    for n, rows in enumerate(detections):
         if len(rows) > 1:
             points = xy[rows, n]
             jumps = _find_jumps(points, rows, measure_length(points, sizes), max_outlier)
             is_first[rows[jumps], n] = True
     for moment in doubtful:
         row = int(frames.searchsorted(moment.frame))
-        concerned = {n: sightings[n] for n in moment.individuals if len(sightings[n])}
+        concerned = {n: detections[n] for n in moment.individuals if len(detections[n])}
         # A tracker lists one frame of an encounter, though each animal returns at its own time.
         neighbours = [
             rows.take(rows.searchsorted(row) + np.array([-1, 0]), mode="clip")
@@ -71,7 +71,7 @@ def measure_length(points: Array, sizes: Array | None) -> float:
 
 
 def _find_jumps(points: Array, rows: Array, length: float, max_outlier: int) -> list[int]:
-    """Return the indices of those sightings (S, K, 2) that are too far from the one before."""
+    """Return the indices of those detections (S, K, 2) that are too far from the one before."""
     least, of_centre = _measure_moves(points[:-1], points[1:], length)
     from scipy.ndimage import median_filter  # slow to import, and seldom needed
 

@@ -4,7 +4,7 @@ The path is simplified by the algorithm of Douglas and Peucker, with the synchro
 distance: each place is compared with where the simplified path is at the same time. Unlike a
 filter, this keeps sharp turns, and needs no window that suits the speed and the frame rate.
 
-Legend: S sightings of an animal.
+Legend: S detections of an animal.
 """
 
 import math

@@ -174,7 +174,7 @@ def _number_shots(tracks: TracksLike) -> Array:
 def _measure_ways(
     path: Array, seen: Array, durations: FrameDurations | None, shots: Array, length: float
 ) -> Array:
-    """Return the pixels (S,) that each sighting counts for: half of the step on either side."""
+    """Return the pixels (S,) that each detection counts for: half of the step on either side."""
     pauses = np.zeros(len(seen)) if durations is None else durations.pauses[seen]
     has_times = durations is not None and (np.diff(durations.starts) > 0).all()
     times = durations.starts[seen] if durations is not None and has_times else seen

@@ -27,7 +27,7 @@ from components.layers.pretrained.raft import Raft
 from components.layers.warmup import Warmup
 from components.losses.flow_agreement import FlowAgreement
 from components.losses.flow_points import FlowPoints
-from components.ops.flow import sample, to_contract, windows
+from components.ops.flow import normalize_flow, sample, windows
 from components.ops.grid import plane
 from components.ops.warp import warp
 from registry import ConfigError, load_config
@@ -167,7 +167,7 @@ def test_dis_finds_most_of_the_exact_flow():
 def test_units():
     flow = torch.ones(1, 2, 8, 4)  # one pixel of 4 columns, one of 8 rows
     expected = torch.tensor([0.5, 0.25]).view(1, 2, 1, 1).expand(1, 2, 8, 4)
-    assert torch.equal(to_contract(flow), expected)
+    assert torch.equal(normalize_flow(flow), expected)
 
 
 def test_a_window_has_the_weights_of_its_gaussian():

@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 from registry.instances import Detections
-from zoo.tracking.finders.pose_search import PersonSearch, rate_poses
+from zoo.tracking.finders.pose_search import PersonSearch, pose_confidence
 
 PICTURE = np.zeros((200, 600, 3), np.uint8)
 PLACES = (100, 300, 500)
@@ -29,11 +29,11 @@ def search(detection_scores, joint_scores, count=None):
 
     detector = SimpleNamespace(crop_sides=None, find_instances=find_instances)
     found = PersonSearch(detector=detector).find(PICTURE, look, count)
-    return [each.square.center[0] for each in found], len(looks)
+    return [each.box.center[0] for each in found], len(looks)
 
 
 @pytest.mark.parametrize(
-    ("scores", "rating"),
+    ("scores", "confidence"),
     [
         ([0.2] * 7 + [0.9] * 8, 0.9),  # half of the joints are hidden
         ([0.0] * 10 + [0.6, 0.6, 0.9, 0.9, 0.9], 0.825),  # the picture ends at the chest
@@ -43,9 +43,9 @@ def search(detection_scores, joint_scores, count=None):
         ([0.0] * 15, 0.0),
     ],
 )
-def test_a_pose_is_rated_by_the_better_half_of_what_is_shown(scores, rating):
-    assert rate_poses(np.array(scores)) == pytest.approx(rating)
-    assert rate_poses(np.array([scores, scores[::-1]])) == pytest.approx([rating] * 2)
+def test_a_pose_is_rated_by_the_better_half_of_what_is_shown(scores, confidence):
+    assert pose_confidence(np.array(scores)) == pytest.approx(confidence)
+    assert pose_confidence(np.array([scores, scores[::-1]])) == pytest.approx([confidence] * 2)
 
 
 def test_people_side_by_side_are_found_although_the_detector_doubts_all():

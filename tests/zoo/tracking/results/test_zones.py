@@ -4,7 +4,6 @@ import csv
 import hashlib
 import runpy
 from dataclasses import replace
-from pathlib import Path
 
 import numpy as np
 import pytest
@@ -13,13 +12,14 @@ from components.data.formats.frame_names import FrameNames
 from components.data.formats.regions import parse_regions
 from registry.instances import PossibleIdSwitch
 from tests.support.cases import for_each
+from tests.support.paths import ROOT
 from zoo.tracking.results.crossings import find_crossings
 from zoo.tracking.results.doubtful_frames import find_doubts
 from zoo.tracking.results.output_folder import OutputFolder
 from zoo.tracking.results.result_record import ResultRecord
 from zoo.tracking.results.tracks import Tracks
 
-wander = runpy.run_path(str(Path(__file__).parents[3] / "tools/docs/measure_distance.py"))["wander"]
+wander = runpy.run_path(str(ROOT / "tools/docs/measure_distance.py"))["wander"]
 FRAME = {"width": 200, "height": 100}
 
 

@@ -40,7 +40,7 @@ SEARCH_BATCH_SIZE = 16
 MAX_SEARCH_INTERVAL = 16  # frames; the first searches come sooner
 
 
-class Sighting(NamedTuple):
+class SubjectDetection(NamedTuple):
     """What a student sees in one window.
 
     Attributes:
@@ -69,13 +69,13 @@ class Sighting(NamedTuple):
 
 
 class History(NamedTuple):
-    """What a follower remembers: its last sighting, the frames since, and since a sure one."""
+    """What a follower remembers: its last detection, the frames since, and since a sure one."""
 
-    last: Sighting | None = None
+    last: SubjectDetection | None = None
     num_lost: int = 0
     num_unsure: int = 0
 
-    def after(self, found: Sighting | None) -> History:
+    def after(self, found: SubjectDetection | None) -> History:
         """Return the history with one more frame."""
         if found is None:
             return History(self.last, self.num_lost + 1, self.num_unsure + 1)
@@ -100,11 +100,11 @@ class Observer:
         if can_accelerate(student):
             self._compute_maps = Accelerator()(student.compute_maps, (3, size, size))
 
-    def look(self, frame: Array, window: Crop) -> Sighting | None:
+    def look(self, frame: Array, window: Crop) -> SubjectDetection | None:
         """Return what a window of a frame (H, W, 3) or (H, W) shows; None if its mask is empty."""
         return self._look_at_all(frame, [window])[0]
 
-    def look_closely(self, frame: Array, window: Crop) -> Sighting | None:
+    def look_closely(self, frame: Array, window: Crop) -> SubjectDetection | None:
         """Look at a window, and again around the subject until that lies in its middle."""
         found = self.look(frame, window)
         for _ in range(MAX_FURTHER_LOOKS):
@@ -116,41 +116,43 @@ class Observer:
             found = closer
         return found
 
-    def look_after(self, frame: Array, last: Sighting) -> Sighting | None:
+    def look_after(self, frame: Array, last: SubjectDetection) -> SubjectDetection | None:
         """Look closely at where the subject was in a neighbouring frame."""
         return self.look_closely(frame, self._fit_window(frame, last, last.window[2]))
 
-    def search(self, frame: Array) -> Sighting | None:
-        """Return the likeliest sighting in a whole frame, however unsure it is."""
+    def search(self, frame: Array) -> SubjectDetection | None:
+        """Return the likeliest detection in a whole frame, however unsure it is."""
         # Of the many specks in a frame, one looks like the subject by chance. So what is smaller
         # than in any lesson must be the surer, and at the least side beyond all doubt.
         taught_side = self._get_least_side(frame) / MIN_WINDOW
 
-        def weigh(found: Sighting) -> Sighting:
+        def weigh(found: SubjectDetection) -> SubjectDetection:
             share = min(self._measure_side(found) / taught_side, 1)
             return found._replace(presence=found.presence * math.sqrt(share))
 
         candidates = map(weigh, self.list_candidates(frame))
         return max(candidates, key=lambda each: each.presence, default=None)
 
-    def list_candidates(self, frame: Array) -> list[Sighting]:
+    def list_candidates(self, frame: Array) -> list[SubjectDetection]:
         """Return the few things in a whole frame that are most like the subject; some repeat."""
         windows = self._list_search_windows(frame.shape[1::-1])
-        hints: list[Sighting] = []
+        hints: list[SubjectDetection] = []
         for batch in batched(windows, SEARCH_BATCH_SIZE, strict=False):
             hints += filter(None, self._look_at_all(frame, batch))
         hints.sort(key=lambda hint: -hint.presence)
         places = (self._fit_window(frame, hint) for hint in hints[:NUM_SEARCH_CANDIDATES])
         return list(filter(None, (self.look_closely(frame, place) for place in places)))
 
-    def _fit_window(self, frame: Array, found: Sighting, earlier_side: float | None = None) -> Crop:
+    def _fit_window(
+        self, frame: Array, found: SubjectDetection, earlier_side: float | None = None
+    ) -> Crop:
         """Return the window around a subject's box; its side moves slowly from an earlier one."""
         side = max(self._measure_side(found), self._get_least_side(frame), MIN_SIDE)
         if earlier_side is not None:
             side = SIDE_INERTIA * earlier_side + (1 - SIDE_INERTIA) * side
         return window_around(box_centers(found.box).tolist(), (side, side))
 
-    def _measure_side(self, found: Sighting) -> float:
+    def _measure_side(self, found: SubjectDetection) -> float:
         """Return the side in pixels of the window in which the student has learned such a mask."""
         # By the length alone, a lost tail would shrink the window, which would lose more of it.
         root_of_area = found.window[2] * math.sqrt(_measure_share(found.mask))
@@ -162,7 +164,7 @@ class Observer:
             min(MIN_WINDOW * self._smallest_window, MIN_SEARCH_SHARE) * max(frame.shape[:2])
         )
 
-    def _doubt_if_small(self, frame: Array, found: Sighting) -> Sighting:
+    def _doubt_if_small(self, frame: Array, found: SubjectDetection) -> SubjectDetection:
         side = self._measure_side(found)
         share = side / max(side, self._get_least_side(frame))
         return found._replace(presence=found.presence * share**2)
@@ -179,7 +181,7 @@ class Observer:
         return windows
 
     @torch.no_grad()
-    def _look_at_all(self, frame: Array, windows: Sequence[Crop]) -> list[Sighting | None]:
+    def _look_at_all(self, frame: Array, windows: Sequence[Crop]) -> list[SubjectDetection | None]:
         size = frame.shape[1::-1]
         windows = [_keep_in_touch(window, size) for window in windows]
         crops = [
@@ -194,8 +196,8 @@ class Observer:
         masks = (landmarks.extra["mask"][:, 0] > 0.5).cpu().numpy()
         presences = landmarks.extra["presence"].tolist()
         rows = zip(windows, masks, points, presences)
-        sightings = (_to_sighting(*row, size) for row in rows)
-        return [found and self._doubt_if_small(frame, found) for found in sightings]
+        detections = (_to_detection(*row, size) for row in rows)
+        return [found and self._doubt_if_small(frame, found) for found in detections]
 
 
 class Follower:
@@ -217,12 +219,12 @@ class Follower:
         self._observer = observer
         self._history = history or History()
 
-    def step(self, frame: Array) -> Sighting | None:
+    def step(self, frame: Array) -> SubjectDetection | None:
         """Return the subject in the next frame; None if it is absent."""
         last, num_lost, num_unsure = self._history
         found = last and self._observer.look_after(frame, last)
         if not (found and found.is_sure):
-            # Soon after a sighting, what is in its place is likely to be the subject.
+            # Soon after a detection, what is in its place is likely to be the subject.
             is_kept = found and found.is_present and num_lost <= MAX_SEARCH_INTERVAL
             # Or it is something else, and the subject has come back in another place.
             is_doubted = (num_unsure + 1) % MAX_SEARCH_INTERVAL == 0
@@ -232,7 +234,7 @@ class Follower:
         self._history = self._history.after(found)
         return found
 
-    def find(self, image: Array) -> Sighting | None:
+    def find(self, image: Array) -> SubjectDetection | None:
         """Return the subject in an image that need not follow the last one; it may be unsure."""
         last = self._history.last
         found = last and self._observer.look_after(image, last)
@@ -243,9 +245,9 @@ class Follower:
         self._history = self._history.after(found)
         return found
 
-    def follow(self, frames: Iterable[Array]) -> Iterator[Sighting | None]:
+    def follow(self, frames: Iterable[Array]) -> Iterator[SubjectDetection | None]:
         """Yield the subject in each frame; from where a search finds it, also in those before."""
-        skipped: list[Array] = []  # the frames without a sighting since the last search
+        skipped: list[Array] = []  # the frames without a detection since the last search
         for frame in frames:
             has_searched = self._is_search_due()
             if (found := self.step(frame)) is not None:
@@ -263,19 +265,21 @@ class Follower:
         num_lost = self._history.num_lost
         return num_lost.bit_count() <= 1 or num_lost % self._search_interval == 0
 
-    def _follow_back(self, frames: Sequence[Array], last: Sighting) -> list[Sighting | None]:
-        sightings: list[Sighting | None] = [None] * len(frames)
+    def _follow_back(
+        self, frames: Sequence[Array], last: SubjectDetection
+    ) -> list[SubjectDetection | None]:
+        detections: list[SubjectDetection | None] = [None] * len(frames)
         for t in reversed(range(len(frames))):
             found = self._observer.look_after(frames[t], last)
             if not (found and found.is_present):
                 break
-            sightings[t] = last = found
-        return sightings
+            detections[t] = last = found
+        return detections
 
 
-def _to_sighting(
+def _to_detection(
     window: Crop, mask: Array, points: Array, presence: float, frame_size: Sequence[int]
-) -> Sighting | None:
+) -> SubjectDetection | None:
     if _measure_share(mask) < MIN_AREA:  # as in most windows of a search
         return None
     mask = _keep_main_part(mask & inside_frame(window, frame_size, mask.shape))
@@ -283,15 +287,15 @@ def _to_sighting(
     if box is None or _measure_share(mask) < MIN_AREA:
         return None
     points[:, :2] = to_pixels(points[:, :2], fit_affine((0, 0), crop=window))
-    return Sighting(window, mask, box, points, presence)
+    return SubjectDetection(window, mask, box, points, presence)
 
 
 def _measure_share(mask: Array) -> float:
     return float(np.count_nonzero(mask) / mask.size)  # ten times as fast as the mean
 
 
-def _is_settled(found: Sighting, fitting: Crop) -> bool:
-    """Return whether a sighting's window holds all of its mask, and is near the one that fits."""
+def _is_settled(found: SubjectDetection, fitting: Crop) -> bool:
+    """Return whether a detection's window holds all of its mask, and is near the one that fits."""
     is_cut = found.mask[[0, -1]].any() or found.mask[:, [0, -1]].any()
     misfit = np.abs(np.subtract(_corners(fitting), _corners(found.window))).max()
     return not is_cut and misfit <= MAX_MISFIT * found.window[2]

@@ -25,7 +25,7 @@ from components.data.motion.windows import (
 from registry.subjects import Box, Mask, Prompt
 from registry.type_aliases import Array
 from zoo.tracking.finders.students.examples import WHITE, Example, make_example
-from zoo.tracking.finders.students.following import Follower, Observer, Sighting
+from zoo.tracking.finders.students.following import Follower, Observer, SubjectDetection
 from zoo.tracking.finders.subjects.appearance import Appearance, View
 from zoo.tracking.finders.subjects.following import follow_subject
 from zoo.tracking.finders.subjects.keyframes import Keyframe
@@ -95,20 +95,20 @@ class Lessons:
         self._teach(self._draw(span, prompts))  # the user's own prompt needs no guards
         self.course.asked += [keyframe.number for keyframe in span]
 
-    def assess(self, observer: Observer) -> dict[int, Sighting]:
+    def assess(self, observer: Observer) -> dict[int, SubjectDetection]:
         """Return what the student sees in the keyframes, in pixels of their images, by number."""
         follower = Follower(observer, search_interval=SEARCH_INTERVAL)
-        sightings = follower.follow(each.image() for each in self.keyframes)
-        return {each.number: found for each, found in zip(self.keyframes, sightings) if found}
+        detections = follower.follow(each.image() for each in self.keyframes)
+        return {each.number: found for each, found in zip(self.keyframes, detections) if found}
 
     def give(self, observer: Observer, count: int) -> Iterator[int]:
         """Show the teacher ``count`` keyframes, and yield how many each lesson has taken."""
-        sightings = self.assess(observer)
-        sure = self._select_agreeing(sightings)
+        detections = self.assess(observer)
+        sure = self._select_agreeing(detections)
         unsure = self._plan_unsure(sure, round(MAX_UNSURE_SHARE * count))
         for span in chain(unsure, self._plan_spread(sure)):
             span = span[:count]
-            found = sightings[span[0].number]
+            found = detections[span[0].number]
             if (box := self._choose_box(span[0], found)) is None:
                 span = span[:1]
             else:
@@ -118,11 +118,11 @@ class Lessons:
             if not (count := count - len(span)):
                 return
 
-    def _select_agreeing(self, sightings: Mapping[int, Sighting]) -> set[int]:
-        """Return the keyframes with a sure sighting that agrees with what has been taught.
+    def _select_agreeing(self, detections: Mapping[int, SubjectDetection]) -> set[int]:
+        """Return the keyframes with a sure detection that agrees with what has been taught.
 
         It does if it has the colours and about the size of a taught mask, or if it continues
-        another sighting that agrees. So the light and the distance may change, but only by degrees.
+        another detection that agrees. So the light and the distance may change gradually.
         """
         taught = [
             (keyframe, Mask(example.decode_mask() > WHITE / 2, keyframe.window))
@@ -130,7 +130,7 @@ class Lessons:
         ]
         appearance = Appearance(taught)
         lengths = np.array([max(mask.box[2:]) for _, mask in taught])
-        views = {t: _to_view(self._get(t), each) for t, each in sightings.items() if each.is_sure}
+        views = {t: _to_view(self._get(t), each) for t, each in detections.items() if each.is_sure}
         agreeing = {
             t
             for t, view in views.items()
@@ -144,8 +144,8 @@ class Lessons:
                     agreeing.add(t)
         return agreeing
 
-    def _choose_box(self, keyframe: Keyframe, found: Sighting) -> Box | None:
-        """Return the box with which a lesson begins; None if the sighting may be only a part.
+    def _choose_box(self, keyframe: Keyframe, found: SubjectDetection) -> Box | None:
+        """Return the box with which a lesson begins; None if the detection may be only a part.
 
         A detector's box of the same subject goes first. With the student's own, whatever it has
         wrongly masked, such as a bicycle beside a child, would be taught to it again.
@@ -201,8 +201,10 @@ class Lessons:
             if mask is not None:
                 yield self._get(number), mask
 
-    def _draw_agreeing(self, span: Sequence[Keyframe], found: Sighting, box: Box) -> Iterator[View]:
-        """Yield the teacher's masks from a sighting on, until one may show something else."""
+    def _draw_agreeing(
+        self, span: Sequence[Keyframe], found: SubjectDetection, box: Box
+    ) -> Iterator[View]:
+        """Yield the teacher's masks from a detection on, until one may show something else."""
         last = _to_view(span[0], found)
         for view in self._draw(span, _to_prompts(span[0], found, box)):
             is_first = view[0] is span[0]
@@ -227,12 +229,12 @@ class Lessons:
                 self.course.taught.append(keyframe.number)
 
 
-def _to_view(keyframe: Keyframe, found: Sighting) -> View:
+def _to_view(keyframe: Keyframe, found: SubjectDetection) -> View:
     return keyframe, Mask(found.mask, _scale(found.window, 1 / _measure_scale(keyframe)))
 
 
-def _to_prompts(keyframe: Keyframe, found: Sighting, box: Box) -> list[Prompt]:
-    """Return a box, and the point that lies deepest in the mask of a sighting."""
+def _to_prompts(keyframe: Keyframe, found: SubjectDetection, box: Box) -> list[Prompt]:
+    """Return a box, and the point that lies deepest in the mask of a detection."""
     to_frame = 1 / _measure_scale(keyframe)
     depth = cv2.distanceTransform(np.pad(found.mask, 1).astype(np.uint8), cv2.DIST_L2, 3)
     row, column = np.unravel_index(depth[1:-1, 1:-1].argmax(), found.mask.shape)

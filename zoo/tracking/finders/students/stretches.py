@@ -6,19 +6,19 @@ from scipy.ndimage import binary_closing, maximum_filter1d
 from registry.type_aliases import Array
 
 MIN_PRESENCE = 0.3  # below it, the subject counts as absent
-SURE_PRESENCE = 0.7  # below it, a sighting is unsure; a search takes none such
+SURE_PRESENCE = 0.7  # below it, a detection is unsure; a search takes none such
 MIN_STRETCH_SECONDS = 0.2  # a shorter doubt is no stretch, and a shorter pause does not end one
-MAX_DOUBT_SECONDS = 1.0  # from a sure sighting, beyond which an unsure one may be anything
+MAX_DOUBT_SECONDS = 1.0  # from a sure detection, beyond which an unsure one may be anything
 
 
 def drop_unsupported(presence: Array, fps: float) -> Array:
-    """Return a presence (T,) that is 0 wherever no sure sighting is near in time."""
+    """Return a presence (T,) that is 0 wherever no sure detection is near in time."""
     reach = round(MAX_DOUBT_SECONDS * fps)
     return np.where(maximum_filter1d(presence, 2 * reach + 1) >= SURE_PRESENCE, presence, 0)
 
 
 def find_unsure(presence: Array, fps: float, threshold: float = SURE_PRESENCE) -> list[range]:
-    """Return the stretches with a low presence or score (T,); 0 or NaN is no sighting."""
+    """Return the stretches with a low presence or score (T,); 0 or NaN is no detection."""
     length = max(round(MIN_STRETCH_SECONDS * fps), 1)
     is_seen = presence > 0
     is_unsure = np.pad(is_seen & (presence < threshold), length)

@@ -72,19 +72,19 @@ class Survey:
     def find_candidates(self, keyframes: Sequence[Keyframe]) -> list[Candidate]:
         """Return the subjects of a shot, the most prominent first."""
         frames = [self._look(keyframe) for keyframe in sample_evenly(keyframes, NUM_FRAMES)]
-        sightings = sorted((row for rows in frames for row in rows), key=lambda row: -row.score)
-        main = sightings[0] if sightings else None
+        detections = sorted((row for rows in frames for row in rows), key=lambda row: -row.score)
+        main = detections[0] if detections else None
         if not (main and main.is_clear) and (boxes := self._find_cue_boxes(keyframes)):
-            main = next((row for row in sightings if _agrees(row, boxes)), None)
+            main = next((row for row in detections if _agrees(row, boxes)), None)
             if main is None and _is_crowd(frames, boxes):
-                main = next(row for row in sightings if _is_held(row, boxes))
+                main = next(row for row in detections if _is_held(row, boxes))
             if main is None:
                 # the largest is likeliest to be whole, but may include a neighbour
                 ranked = sorted(boxes.items(), key=lambda item: _area(item[1]))
                 return [Candidate(1, UNKNOWN, *ranked[2 * len(ranked) // 3])]
         if main is None:
             return []
-        whole = _prefer_whole(main, sightings)
+        whole = _prefer_whole(main, detections)
         if whole.border_weight == HEADLESS_WEIGHT:  # such legs mostly walk beside the subject
             further = map(self._look, sample_evenly(keyframes, NUM_CUE_FRAMES))
             whole = _prefer_whole(main, [row for rows in further for row in rows])
@@ -160,7 +160,7 @@ class Survey:
         return [*(Prompt(box, point.frame) for box in boxes[:1]), *prompts]
 
     def _choose_start(self, keyframes: Sequence[Keyframe], main: _Sighting) -> _Sighting:
-        """Return another sighting if this one has a vague mask, which all later ones inherit."""
+        """Return another detection if this one has a vague mask, which all later ones inherit."""
         by_number = {keyframe.number: keyframe for keyframe in keyframes}
         stability = cache(lambda row: self._stability(by_number[row.frame], row.detection.box))
         if len(keyframes) == 1 or not main.is_clear or stability(main) >= MIN_STABILITY:
@@ -225,7 +225,7 @@ def _weigh_border(box: Box, keyframe: Keyframe) -> float:
 
 
 def _prefer_whole(main: _Sighting, rows: Sequence[_Sighting]) -> _Sighting:
-    """Return a lesser sighting in place of one that the border cuts, but never a bystander."""
+    """Return a lesser detection in place of one that the border cuts, but never a bystander."""
     min_area = MIN_RELATIVE_AREA * _area(main.detection.box)
     lesser = (row for row in rows if row.is_sure and row.score <= main.score)
     rivals = [row for row in lesser if _area(row.detection.box) >= min_area]

@@ -17,7 +17,7 @@ from zoo.tracking.finders.subjects.footage import Footage
 
 MAX_GAP_SECONDS = 0.7  # for which a subject may be hidden within one track
 MIN_TRACK_SECONDS = 0.3
-MAX_LEAP = 1.5  # of a subject's length, from one sighting to the next
+MAX_LEAP = 1.5  # of a subject's length, from one detection to the next
 MAX_ACCELERATION = 3.0  # of a step between keyframes, over the one before and the one after it
 BORDER_SHARE = 0.02  # of the frame's shorter side
 MAX_SIZE_JUMP = 2.0  # ratio of its areas in neighbouring keyframes

@@ -20,7 +20,7 @@ from registry.thresholds import DEFAULT_THRESHOLDS, PredictThresholds
 from registry.type_aliases import Array
 from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
-from zoo.tracking.finders.pose_search import rate_poses
+from zoo.tracking.finders.pose_search import pose_confidence
 from zoo.tracking.inference.chain.estimates import Estimates
 from zoo.tracking.inference.chain.scenery import Scenery
 
@@ -105,7 +105,7 @@ class TopDown:
         expected: (N, 2), where the animals were in the frame before. If more are detected than a
             frame keeps, clear detections near these places are preferred.
         scenery: tells which detections are objects of the arena; these are left out.
-        min_rating: an instance whose pose has a lower rating is faint, whatever the detector says.
+        min_confidence: an instance with a lower pose confidence is faint, whatever its detection.
     """
 
     detector: InstanceDetector
@@ -115,7 +115,7 @@ class TopDown:
     thresholds: PredictThresholds = DEFAULT_THRESHOLDS
     expected: Array | None = None
     scenery: Scenery | None = None
-    min_rating: float = 0.0
+    min_confidence: float = 0.0
 
     is_top_down: ClassVar[bool] = True
 
@@ -211,7 +211,7 @@ class TopDown:
     def conclude(self, chosen: Estimates) -> Estimates:
         """Rate and sort the animals of a frame, and give a point that two share to one of them."""
         scores = self.rate(chosen)
-        is_unclear = rate_poses(chosen.keypoint_scores) < self.min_rating
+        is_unclear = pose_confidence(chosen.keypoint_scores) < self.min_confidence
         scores = np.where(is_unclear, scores.clip(max=0.99 * self.thresholds.min_presence), scores)
         order = np.argsort(-scores, kind="stable")
         peaks, sides = chosen.peaks[order], chosen.sides[order]

@@ -10,7 +10,7 @@ from components.data.media.frame import Frame
 from components.data.media.grayscale import expand_gray
 from registry.instances import Detections
 from registry.type_aliases import Array
-from zoo.tracking.finders.pose_search import PoseSearch, Square
+from zoo.tracking.finders.pose_search import CropBox, PoseSearch
 from zoo.tracking.inference.chain.estimates import Estimates
 from zoo.tracking.inference.chain.loop import Chain, Step, join_steps
 from zoo.tracking.inference.chain.pose import ForwardPass
@@ -32,7 +32,7 @@ class MiddleSquare(nn.Module):
 
 @dataclass(frozen=True, kw_only=True)
 class SearchChain(Chain):
-    """A chain that searches each frame by itself. An instance's score is the rating of its pose.
+    """A chain that searches each frame by itself. An instance's score is its pose confidence.
 
     Attributes:
         search: decides where to look, and who is there.
@@ -43,7 +43,7 @@ class SearchChain(Chain):
 
     search: PoseSearch
     is_ordered: bool = False
-    last: list[Square] | None = None
+    last: list[CropBox] | None = None
 
     def remembering(self) -> SearchChain:
         """Return a chain whose steps go on from each other, and so must be taken in order."""
@@ -61,10 +61,10 @@ class SearchChain(Chain):
     def _look_again(self, frames: Sequence[Frame], step: Step) -> Step:
         return step
 
-    def _search_frame(self, frame: Frame, last: list[Square]) -> Step:
-        passes = list[tuple[Square, ForwardPass]]()
+    def _search_frame(self, frame: Frame, last: list[CropBox]) -> Step:
+        passes = list[tuple[CropBox, ForwardPass]]()
 
-        def look(square: Square) -> Array:
+        def look(square: CropBox) -> Array:
             [crop] = self.detection.crop(frame, _to_detections([square], [1.0]))
             peaks, forward_pass = self.pose.estimate([crop])
             passes.append((square, forward_pass))
@@ -73,14 +73,14 @@ class SearchChain(Chain):
         count = self.detection.num_individuals
         near = last[0] if last and self.is_ordered and count == 1 else None
         found = self.search.find(expand_gray(frame.image), look, count, near)
-        last[:] = [each.square for each in found[:1]]
-        squares = _to_detections([each.square for each in found], [each.rating for each in found])
+        last[:] = [each.box for each in found[:1]]
+        squares = _to_detections([each.box for each in found], [each.confidence for each in found])
         peaks = np.array([each.peaks for each in found], np.float32).reshape(-1, *self.pose.shape)
         estimates = Estimates.of_frame(squares.scores, squares.sides, peaks)
         of_main = (each for square, each in passes if last and square is last[0])
         return Step([estimates], [squares], next(of_main, None))
 
 
-def _to_detections(squares: Sequence[Square], scores: Sequence[float]) -> Detections:
+def _to_detections(squares: Sequence[CropBox], scores: Sequence[float]) -> Detections:
     centers = np.reshape([each.center for each in squares], (-1, 2))
     return Detections(centers, np.array([each.side for each in squares]), np.array(scores))

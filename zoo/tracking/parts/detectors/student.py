@@ -230,11 +230,11 @@ def _check_student(
     observer: Observer, lessons: Lessons, footage: Footage, survey: Survey, candidate: Candidate
 ) -> None:
     """Raise `_CannotFollow` if the student is often unsure, or misses subjects that are wanted."""
-    sightings = lessons.assess(observer)
-    num_sure = sum(each.is_sure for each in sightings.values())
-    if num_sure <= MIN_SURE_SHARE * len({*sightings, *lessons.course.taught}):
+    detections = lessons.assess(observer)
+    num_sure = sum(each.is_sure for each in detections.values())
+    if num_sure <= MIN_SURE_SHARE * len({*detections, *lessons.course.taught}):
         raise _CannotFollow("a student has stayed unsure of the subject")
-    missed = [each for each in lessons.keyframes if each.number not in sightings]
+    missed = [each for each in lessons.keyframes if each.number not in detections]
     is_individual = footage.selection.prompts or footage.selection.numbers
     if not is_individual and len(missed) > MAX_MISSED_SHARE * len(lessons.keyframes):
         sample = sample_evenly(missed, NUM_FRAMES)

@@ -25,7 +25,7 @@ from tests.zoo.tracking.finders.subjects.test_tracked import (
     stand_ins,  # noqa: F401
 )
 from zoo.tracking.finders.students import rounds
-from zoo.tracking.finders.students.following import Sighting
+from zoo.tracking.finders.students.following import SubjectDetection
 from zoo.tracking.finders.students.lessons import Lessons
 from zoo.tracking.finders.subjects.find import find_subjects
 from zoo.tracking.finders.subjects.footage import Footage
@@ -159,27 +159,29 @@ def test_a_student_that_learns_nothing_leaves_the_recording_to_tracked(frames, o
     assert iou(read_masks(found)[10], disc(path(10))) > 0.8
 
 
-def sighting(center, radius=RADIUS, presence=1.0):
+def detection(center, radius=RADIUS, presence=1.0):
     """What a student reports of a disc."""
     mask = cv2.circle(np.zeros(SIZE[::-1], np.uint8), center, radius, 1, -1)
-    return Sighting((0, 0, *SIZE), mask > 0, cv2.boundingRect(mask), np.zeros((1, 3)), presence)
+    return SubjectDetection(
+        (0, 0, *SIZE), mask > 0, cv2.boundingRect(mask), np.zeros((1, 3)), presence
+    )
 
 
-def give_lessons(frames, sightings, count, others=(), detected=()):
+def give_lessons(frames, detections, count, others=(), detected=()):
     """Return the course after a box in frame 0 and one round, with a student that is scripted."""
     with contextlib.closing(Footage(lambda: frames, FPS)) as footage:
         keyframes = read_chosen(footage, range(len(frames)), ())
     lessons = Lessons(keyframes, 1, ColourSegmenter, lambda keyframe: detected)
-    lessons.assess = lambda observer: sightings
-    lessons.begin([Prompt(sightings[0].box, 0)], 1)
+    lessons.assess = lambda observer: detections
+    lessons.begin([Prompt(detections[0].box, 0)], 1)
     list(lessons.give(SimpleNamespace(list_candidates=lambda image: others), count))
     return lessons.course
 
 
 def test_lessons_begin_where_the_student_is_sure_and_lead_where_it_is_not(frames):
-    sightings = {t: sighting(path(t)) for t in range(12)}
-    sightings |= {t: sighting((120, 90), presence=0.5) for t in range(18, 24)}  # somebody else
-    course = give_lessons(frames[:24], sightings, 8)
+    detections = {t: detection(path(t)) for t in range(12)}
+    detections |= {t: detection((120, 90), presence=0.5) for t in range(18, 24)}  # somebody else
+    course = give_lessons(frames[:24], detections, 8)
     assert course.taught[:5] == [0, 11, 12, 13, 14]
     assert (len(course.asked), max(course.asked)) == (1 + 8, 14)
     for t, example in zip(course.taught, course.examples):
@@ -194,9 +196,9 @@ def test_a_sure_student_is_only_taught_what_agrees_with_the_choice(colour, radiu
     frames = draw(lambda t: (30, 60) if t < 4 else None, 12)
     for frame in frames[6:]:
         cv2.circle(frame, (170, 60), radius, colour, -1)
-    sightings = {t: sighting((30, 60)) for t in range(4)}
-    sightings |= {t: sighting((170, 60), radius) for t in range(6, 12)}
-    assert (max(give_lessons(frames, sightings, 10).taught) >= 6) == is_taught
+    detections = {t: detection((30, 60)) for t in range(4)}
+    detections |= {t: detection((170, 60), radius) for t in range(6, 12)}
+    assert (max(give_lessons(frames, detections, 10).taught) >= 6) == is_taught
 
 
 def test_a_subject_that_approaches_by_degrees_is_taught_at_any_size():
@@ -204,13 +206,13 @@ def test_a_subject_that_approaches_by_degrees_is_taught_at_any_size():
     frames = draw(lambda t: None, len(radii))
     for frame, radius in zip(frames, radii):
         cv2.circle(frame, (120, 60), radius, RED, -1)
-    sightings = {t: sighting((120, 60), radius) for t, radius in enumerate(radii)}
-    assert len(radii) - 1 in give_lessons(frames, sightings, 2).taught
+    detections = {t: detection((120, 60), radius) for t, radius in enumerate(radii)}
+    assert len(radii) - 1 in give_lessons(frames, detections, 2).taught
 
 
 def test_what_is_seen_beside_the_subject_becomes_its_rival():
     frames = draw(lambda t: (30, 60), 3, other=lambda t: (120, 90))
-    own, other, detected = sighting((30, 60)), sighting((120, 90)), (180, 10, 30, 30)
+    own, other, detected = detection((30, 60)), detection((120, 90)), (180, 10, 30, 30)
     course = give_lessons(
         frames, dict.fromkeys(range(3), own), 1, [own, other], [own.box, detected]
     )
