@@ -11,6 +11,9 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
+# A detection with this score is a subject to draw or to teach, without a look at its pose.
+MIN_SUBJECT_SCORE = 0.5
+
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Detections:

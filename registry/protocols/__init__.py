@@ -56,7 +56,7 @@ from registry.protocols.networks import (
     Rasterizer,
     ShapePrior,
 )
-from registry.protocols.rendering import Driver, Forecasts, Renders
+from registry.protocols.rendering import Driver, FindsSubject, Forecasts, Renders
 from registry.protocols.training import BatchPredictor, Hook, Loss, Pipeline
 
 __all__ = [
@@ -74,6 +74,7 @@ __all__ = [
     "Driver",
     "Encoder",
     "FaceFinder",
+    "FindsSubject",
     "FlowEstimator",
     "Forecasts",
     "FramePredictor",

@@ -133,6 +133,14 @@ class TopDownModel(Network, Protocol):
 
     Attributes:
         instance_detector: finds the animals in whole frames. Without one, each frame is one crop.
+        needs_own_crops: whether only the crops of that detector suit the network. The commands then
+            refuse other finders and prepared sets.
+        follows_mask: whether it finds its one subject without a detector, as a student does. The
+            ``extra`` of its landmarks then has a ``mask`` (B, 1, S, S) and a ``presence`` (B,),
+            both probabilities, and the mask of each frame places the window of the next. It also
+            needs the attributes ``window_scale``, ``area_scale`` and ``smallest_window`` of
+            ``pipelines/student``.
+        searches_images: whether ``predict`` itself looks for the subject in a whole picture.
         min_rating: above 0, a model without a detector finds its one subject by its own points.
             The better half of their scores must have this mean. It then needs ``usual_pose``.
         usual_pose: (K, 3), the mean x and y of each keypoint in the training crops, in [-1, 1], and
@@ -154,6 +162,9 @@ class TopDownModel(Network, Protocol):
     """
 
     instance_detector: InstanceDetector | None = None
+    needs_own_crops: bool = False
+    follows_mask: bool = False
+    searches_images: bool = False
     min_rating: float = 0.0
     usual_pose: Tensor | None = None
     tracker: Tracker | OnlineTracker | None = None

@@ -6,6 +6,7 @@ from abc import abstractmethod
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
+from registry.card_text import CardText
 from registry.protocols.networks import Network
 
 if TYPE_CHECKING:  # registering a dataset must not import torch
@@ -31,11 +32,18 @@ class Pipeline(Network, Protocol):
         blank: value of empty pixels in its rasterizer's output.
         training_only: arguments that are None in a loaded or published model, as critics and
             priors always are.
+        exported_parts: those of ``detector`` and ``renderer`` that ``zoo.export`` may write. Leave
+            out a part that searches, since a graph would keep the choices of one example.
+        exported_extras: keys in the ``extra`` of its landmarks that an exported detector returns.
+        card: what its model card says about it, beyond what follows from its task.
     """
 
     task: ClassVar[str] = "keypoint-detection"
     version: ClassVar[int] = 1
     training_only: ClassVar[tuple[str, ...]] = ()
+    exported_parts: ClassVar[tuple[str, ...]] = ("detector", "renderer")
+    exported_extras: ClassVar[tuple[str, ...]] = ()
+    card: ClassVar[CardText] = CardText()
     frames: int = 1
     fills: frozenset[str] = frozenset()
     infers: frozenset[str] = frozenset()
@@ -52,6 +60,13 @@ class Pipeline(Network, Protocol):
     def limbs(self) -> list[tuple[int, int]]:
         """Return the limbs between its landmarks, for drawings, cards and tables."""
         return []
+
+    def prepare_export(self) -> dict[str, Any]:
+        """Turn off what a graph cannot hold, and return facts for the file's description, as JSON.
+
+        ``zoo.export`` calls this on a copy of the model.
+        """
+        return {}
 
     def baselines(self, untrained: Any) -> dict[str, BatchPredictor]:
         """Return untrained baseline predictors by name; empty if those of the metrics suffice.

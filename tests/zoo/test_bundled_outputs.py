@@ -8,13 +8,13 @@ import pytest
 import torch
 
 import zoo
+from components.data.synthetic.face_drawing import draw_face
 from components.rendering.animation import as_renders
 from components.rendering.methods import find_layer_names
 from tests.support.cases import sweep
 from tests.support.paths import ROOT
 from zoo.catalog.index import all_entries
 from zoo.drawing.edit_pose import Editor
-from zoo.tracking.finders.face_drawing import draw_face
 
 SIDE = 128
 STEPS = (4, 6, 9, 11)  # frames from the source to each pose

@@ -36,6 +36,7 @@ API_MODULES = (
     "zoo.errors",
     "registry.protocols",
     "registry.ports",
+    "registry.card_text",
     "registry.raw",
     "registry.instances",
     "registry.subjects",

@@ -14,13 +14,13 @@ from talking_face import iter_talking_face
 
 import zoo
 from components.data.media.own_results import png_metadata
+from components.data.synthetic.face_drawing import draw_face
 from components.visualization.images import to_uint8
 from registry import load_config
 from registry.build import build_model
 from registry.training.initial_weights import load_initial_weights
 from registry.type_aliases import Array
 from zoo.catalog.index import find_entry
-from zoo.tracking.finders.face_drawing import draw_face
 
 NAME = "flow-portraits"
 NOTES = """\

@@ -7,8 +7,8 @@ from typing import Any
 
 import cv2
 
+from components.data.synthetic.face_drawing import draw_face
 from registry.type_aliases import Array
-from zoo.tracking.finders.face_drawing import draw_face
 
 
 def iter_talking_face(size: int, num_frames: int, **colours: Any) -> Iterator[Array]:

@@ -18,6 +18,7 @@ MODELS = {
     ),
     "compose": ("factorized-puppets", "keypointgan-puppets"),
 }
+MAINLY_ANIMATORS = ("factorized-people",)  # whose pipelines state keypoint detection as their task
 # a method of a loaded model -> the ability that it needs
 METHODS = {
     **dict.fromkeys(("reconstruct", "edit", "animate", "animator", "transfer", "renderer"), "draw"),

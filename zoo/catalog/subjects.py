@@ -4,6 +4,7 @@ import re
 from itertools import pairwise
 from string import digits
 
+from zoo.catalog.abilities import MAINLY_ANIMATORS
 from zoo.catalog.entry import Entry
 
 # subject -> the other words for it, in a search or in the name of an entry
@@ -76,8 +77,8 @@ def find_words(entry: Entry) -> set[str]:
 
 
 def choose_task(entry: Entry) -> str:
-    """Return what users want of an entry; one that cuts out body parts is there to animate them."""
-    return "motion-transfer" if entry.architecture == "pipelines/articulated" else entry.task
+    """Return what users want of an entry, which is usually the task of its pipeline."""
+    return "motion-transfer" if entry.name in MAINLY_ANIMATORS else entry.task
 
 
 def find_subjects(entry: Entry) -> set[str]:

@@ -41,9 +41,6 @@ from zoo.drawing.clip_files import (
 from zoo.drawing.display_aspect import Image
 from zoo.drawing.drawing import Drawing, load_for_drawing, to_crop
 from zoo.drawing.faces import DEFAULT_FACE_MODEL, FacePair, expects_face_crops
-from zoo.drawing.parts.pipelines.articulated import Articulated
-from zoo.drawing.parts.pipelines.heads import Heads
-from zoo.drawing.parts.pipelines.portrait import Portrait
 from zoo.drawing.people import Dance, is_stored, iter_drawn, retarget_dance
 from zoo.drawing.portrait.poses import LIMITED, LOST, ClipDriver
 from zoo.drawing.reference_frames import (
@@ -169,16 +166,16 @@ def animate(
     if (renders := as_renders(model)) is None or model.preprocess is None:
         raise ConfigError(f"{ref} does not animate images. {advise_models('draw')}")
     is_relative = best_frame or not absolute
-    is_portrait = isinstance(model, Portrait) and is_relative
-    is_heads = isinstance(model, Heads)
+    follows_face = model.driven_by == "face" and is_relative
+    has_follower = model.driven_by == "follower"
     is_face_model = expects_face_crops(model) and renders.working_size is None
     if crop is False and (finder is not None or subject is not None):
         raise ValueError("--finder and --subject choose what to crop. Leave out --no-crop.")
     whole = Drawing(model, ref)
     still = _open_picture(source, whole.background)
-    if finds_subject(model) and not is_heads and best_frame:
+    if finds_subject(model) and not has_follower and best_frame:
         raise ConfigError(f"{ref} copies each pose, and needs no --best-frame. Leave it out.")
-    if isinstance(model, Articulated):
+    if model.driven_by == "joints":
         if face_model is not None:
             raise ConfigError(f"{ref} draws bodies, and needs no --face-model. Leave it out.")
         check_layer(layer, renders.layer_names)
@@ -208,21 +205,21 @@ def animate(
     if finds_subject(model):
         crop = False  # unless a finder is asked for, it follows the subject itself
     if finder is not None or subject is not None:
-        if is_portrait or is_heads or is_face_model or face_model is not None:
+        if follows_face or has_follower or is_face_model or face_model is not None:
             raise ConfigError(
                 "--finder and --subject do not look for faces. Choose a face with --driving-box."
             )
         crop = True
-    crops_faces = not is_portrait and (face_model is not None or (crop and is_face_model))
-    if (is_portrait or is_heads) and face_model is not None:
+    crops_faces = not follows_face and (face_model is not None or (crop and is_face_model))
+    if (follows_face or has_follower) and face_model is not None:
         raise ConfigError(f"{ref} has its own face finder. Leave out --face-model.")
     chooses_subject = finds_subject(model) and not crop
-    if driving_box is not None and not (is_portrait or crops_faces or chooses_subject):
+    if driving_box is not None and not (follows_face or crops_faces or chooses_subject):
         raise ConfigError(
             "--driving-box chooses a face, for a portrait model or for --crop with a model of "
             "VoxCeleb, or a person for factorized-people. Leave it out."
         )
-    drawing = Drawing(model, ref, None if is_portrait or crops_faces else box)
+    drawing = Drawing(model, ref, None if follows_face or crops_faces else box)
     if layer != "render":
         drawing.require_own_size("--layer")
     check_layer(layer, renders.layer_names)
@@ -230,7 +227,7 @@ def animate(
         driving_box = driving_box and to_crop(driving_box, "--driving-box")
         whole = Drawing(model, ref, driving_box)
     if is_relative:
-        check_length(video, reference_frame or 0, is_portrait)
+        check_length(video, reference_frame or 0, follows_face)
     shots = find_shots(video.iter_readable())
 
     if crops_faces:
@@ -239,7 +236,7 @@ def animate(
         iter_crops = partial(_iter_crops, model, video, faces.find_driving_windows())
         inputs = _Inputs(drawing.canvas(faces.crop_picture()), iter_crops)
     else:
-        follows = crop and not is_portrait  # a portrait follows its face in any case
+        follows = crop and not follows_face  # a portrait follows its face in any case
         windows = (
             SubjectWindows(video, Cropping.of_model(model, finder, subject)) if follows else None
         )
@@ -256,7 +253,7 @@ def animate(
     if finds_subject(model):
         pose = drawing.find_subject(inputs.canvas.region, f"'{still.path}'")
         _check_has_subject(whole, inputs, video.path)
-        if is_heads:  # so that the picture is not searched again
+        if has_follower:  # so that the picture is not searched again
             renders.renderer = partial(model.renderer, source_pose=pose)  # type: ignore[method-assign]
     elif crop or crops_faces or crops_only_picture:
         warn_if_unusual(model, [inputs.canvas.region], str(still.path))
@@ -268,11 +265,11 @@ def animate(
     face_drivers: deque[ClipDriver] = deque(maxlen=1)  # the last one has counted all problems
     if not is_relative:
         references = [ShotReference(shot.start, None) for shot in shots]
-    elif is_portrait:
+    elif follows_face:
         faces = FacePair(model, picture, video, shots, box, driving_box, reference_frame)
         references = faces.find_references(prefer_first=not best_frame)
     else:
-        if is_heads:
+        if has_follower:
             compare = compare_heads(model, whole, pose, driving_box)
         else:
             source_image = fit_image(inputs.canvas.region, model.preprocess.image_size)[0]
@@ -283,7 +280,7 @@ def animate(
             compare,
             reference_frame,
             not best_frame,
-            is_heads,
+            has_follower,
         )
     # A shot without the subject is left to the driver before it, which reports that as lost.
     runs = divide(shots[-1].stop, [each.start for each in references])
@@ -292,7 +289,7 @@ def animate(
         pairs, reader = inputs.iter_pairs(), ShotReader(inputs.iter_pairs, runs)
         for run, (_, number, found) in zip(runs, references):
             frame, initial = (None, None) if number is None else next(reader.read([number]))
-            if is_portrait:
+            if follows_face:
                 assert frame is not None
                 driver = model.make_face_driver(
                     drawing.to_tensor([picture]), faces.face, drawing.to_tensor([frame]), found
@@ -301,7 +298,7 @@ def animate(
                     driver.count_after(face_drivers[0])
                 face_drivers.append(driver)
                 renders.driver = lambda source, initial, adapt_scale: face_drivers[0]
-            elif is_heads:
+            elif has_follower:
                 renders.driver = partial(
                     model.driver, source_pose=pose, box=driving_box, initial_pose=found
                 )

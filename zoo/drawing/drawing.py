@@ -18,17 +18,17 @@ from torch import Tensor
 from components.data.media.recording import Recording
 from components.data.media.resize import Crop, check_crop, fit_image
 from components.data.media.transparency import Colour
+from components.rendering.animation import as_renders
 from components.rendering.methods import finds_subject
 from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
 from registry.framing import WHITE
+from registry.protocols import Forecasts
 from registry.signatures import find_method
 from registry.type_aliases import PathLike
 from zoo.drawing.canvas import Canvas, SquareCanvas
 from zoo.drawing.clip_files import read_opacity
 from zoo.drawing.display_aspect import Image, resize
-from zoo.drawing.parts.pipelines.articulated import Articulated
-from zoo.drawing.parts.pipelines.head_forecast import HeadForecast
 from zoo.drawing.parts.pipelines.heads import Heads
 from zoo.models.load import as_model
 from zoo.models.model import Model
@@ -43,7 +43,23 @@ def load_for_drawing(model: Model | PathLike, device: str | None) -> tuple[Model
     """Return a model in evaluation mode, and its name; the caller's own is never changed."""
     model, name = as_model(model, device)
     is_training = any(part.training for part in model.modules())
-    return copy.deepcopy(model).eval() if is_training else model, name
+    return _with_own_detector(copy.deepcopy(model).eval() if is_training else model), name
+
+
+def _with_own_detector(model: Model) -> Model:
+    """Let a model that has a detector, but draws only crops, draw these into whole pictures."""
+    renders = as_renders(model)
+    if renders is None or model.instance_detector is None or finds_subject(model):
+        return model
+    size = model.preprocess and model.preprocess.image_size
+    if renders.driver or isinstance(model, Forecasts) or not isinstance(size, int):
+        return model  # pipelines/heads would hide its driver or its forecast, and cuts squares
+    pipeline = Heads(
+        image_pipeline=model, instance_detector=model.instance_detector, image_size=size
+    )
+    return Model.from_pipeline(
+        pipeline.eval(), entry=model.entry, keypoints=model.keypoints, preprocess=model.preprocess
+    )
 
 
 class Drawing:
@@ -53,7 +69,7 @@ class Drawing:
         model: from ``zoo.load``, with a ``preprocess``.
         ref: its name, for messages.
         box: (left, top, width, height) in pixels: the part of each picture to work on. For a model
-            of heads, it only chooses the head.
+            with ``draws_locally``, it only chooses the subject.
 
     Raises:
         ConfigError, ValueError: the model takes no box, or the box is malformed.
@@ -64,7 +80,7 @@ class Drawing:
         self._any_size = getattr(model, "working_size", None) is not None
         self.preprocess: Preprocess = model.preprocess
         self._choice: dict[str, Crop] = {}
-        if box is not None and isinstance(model, Heads):
+        if box is not None and model.draws_locally:
             self._choice = {"box": to_crop(box, "--box")}
         elif box is not None:
             if not has_learned_crops(model):  # whose box takes the place of the finder's
@@ -95,7 +111,7 @@ class Drawing:
 
     def keep_transparent(self, canvas: Canvas, clip: Recording, t: int = 0) -> Canvas:
         """Give a canvas the opacity of the frame that it was made from, if the model draws that."""
-        if isinstance(self._model, Articulated) and self.background == WHITE:
+        if self._model.draws_opacity and self.background == WHITE:
             canvas.opacity = read_opacity(clip, t, canvas.picture)
         return canvas
 
@@ -143,7 +159,7 @@ class Drawing:
         has_background = find_method(model, "iter_forecast") and getattr(
             model, "context_background", False
         )
-        if isinstance(model, HeadForecast):  # it sees only few frames, and a head may be small
+        if model.draws_locally:  # its subject may be small in the picture
             return self.canvas(frame).region
         if has_background:
             return self.canvas(frame).reduced(MAX_CONTEXT_SIDE).region
@@ -159,7 +175,7 @@ class Drawing:
         model = self._model
         iterate = find_method(model, "iter_forecast")
         size = context[-1].shape[1::-1]  # the images of a folder may differ
-        if isinstance(model, HeadForecast):
+        if model.draws_locally:
             options |= {"where": where, **self._choice}
         seen = [resize(frame, size) for frame in context]
         frames, last = self.to_tensor(seen)[None], self.to_tensor([canvas.region])

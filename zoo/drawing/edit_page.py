@@ -21,7 +21,6 @@ from zoo.drawing.canvas import Canvas, check_layer
 from zoo.drawing.display_aspect import Image, resize, shrink_to
 from zoo.drawing.edit_pose import Editor
 from zoo.drawing.landmark_groups import find_parts, list_groups
-from zoo.drawing.parts.pipelines.heads import Heads
 
 PAGE = Path(__file__).with_name("edit_page.html")
 PREVIEW_SIDE = 640  # pixels; the page shows no more, and the time of a drag grows with the area
@@ -133,7 +132,7 @@ class EditPage:
     def _reduce_canvas(self, number: int) -> Canvas:
         """Return a frame at the size at which its close-up fills a preview."""
         detail = 1 / self._frame_subject(number)[2]
-        if not isinstance(self._editor.model, Heads):  # which only draws around the head
+        if not self._editor.model.draws_locally:  # its time grows with the picture
             detail = min(detail, MAX_DETAIL)
         return self._editor.canvas(number).reduced(round(detail * PREVIEW_SIDE))
 

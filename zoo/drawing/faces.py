@@ -19,7 +19,6 @@ from zoo.drawing.canvas import Canvas
 from zoo.drawing.clip_files import iter_same_size
 from zoo.drawing.display_aspect import Image
 from zoo.drawing.drawing import Drawing, to_crop
-from zoo.drawing.parts.pipelines.portrait import Portrait
 from zoo.drawing.portrait.clip_survey import Clip, FaceTrack, choose_reference, survey_clip
 from zoo.drawing.portrait.face_finding import NO_FACE, Box
 from zoo.drawing.reference_frames import ShotReference
@@ -45,7 +44,7 @@ class FacePair:
     If there are others, a line on stderr says how to choose them.
 
     Args:
-        model: a loaded ``pipelines/portrait``, whose face finder is used.
+        model: a loaded model that is driven by a face, whose face finder is used.
         picture: (H, W, 3) uint8 RGB.
         video, shots: the driving video, and its shots.
         box: the part of the picture in which to look for a face.
@@ -72,7 +71,7 @@ class FacePair:
         reference_frame: int | None,
     ) -> None:
         self._to_tensor = Drawing(model, model.entry.name).to_tensor
-        if not isinstance(model, Portrait):
+        if model.driven_by != "face":
             raise ConfigError(
                 f"{model.entry.name} has no face finder. Give --face-model a model such as "
                 f"{DEFAULT_FACE_MODEL}."

@@ -21,6 +21,7 @@ from registry.io.folders import CLIP, PICTURE, claim_file
 from registry.limits import MAX_FORECAST_FPS, check_forecast_length, refuse_above
 from registry.protocols import Forecasts
 from registry.runtime.progress import write_line
+from registry.signatures import find_method
 from registry.type_aliases import Array, PathLike
 from registry.wording import format_count
 from zoo.catalog.abilities import advise_models
@@ -35,7 +36,6 @@ from zoo.drawing.clip_files import (
 from zoo.drawing.display_aspect import Image, resize, scale_to_height, shrink_to
 from zoo.drawing.drawing import Drawing, draws_own_predictions, load_for_drawing
 from zoo.drawing.factorization import ALL_LAYERS, draw_panels, draw_rows
-from zoo.drawing.parts.pipelines.pose_forecast import PoseForecast
 from zoo.drawing.render import Render
 from zoo.drawing.shots import find_shots
 from zoo.models.model import Model
@@ -114,12 +114,13 @@ def forecast(
     drawing = Drawing(model, ref, box)
     video = open_clip(clip, drawing.background, "clip")
     name = video.path
+    sees_time = find_method(model, "choose_frames") is not None  # and no fixed number of frames
     times = find_uneven_times(video) if fps is None else None
-    if fps is None and isinstance(model, PoseForecast) and video.stated_fps is None:
+    if fps is None and sees_time and video.stated_fps is None:
         write_line(Finding("assumed_fps", ASSUMED_FPS, "note", path=name, fps=video.fps))
     fps = fps or _measure_final_rate(times) or video.fps
     stride, least, most = 1, model.frames, model.frames
-    if isinstance(model, PoseForecast):  # it sees a time, whatever the frame rate
+    if sees_time:
         stride, least, most = model.choose_frames(fps)
         options |= {"fps": fps, "stride": stride}
     context, last, length = _read_context(video, drawing, most)
@@ -138,7 +139,7 @@ def forecast(
             if video.reader is not None:
                 video.reader.close()  # its decoder holds several whole frames
 
-    if isinstance(model, PoseForecast):
+    if sees_time:
         options["read_earlier"] = lambda age: drawing.to_tensor(
             [resize(drawing.canvas(next(iter_last(age * stride + 1))).region, canvas.region_size)]
         )
@@ -146,7 +147,7 @@ def forecast(
     given = slice((len(context) - 1) % stride, None, stride)
     if times is not None:
         times = times[-len(context) :] - times[-len(context)]
-        if isinstance(model, PoseForecast):
+        if sees_time:
             options["times"] = times[given]
         times = np.append(times, times[-1] + np.arange(1, frames + 1) / fps)
     where = f"the last frame of '{name}'" if video.expected_length > 1 else f"'{name}'"

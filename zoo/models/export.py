@@ -24,15 +24,12 @@ from registry.io.folders import FileKind, check_output
 from registry.runtime.modules import unwrap_model
 from registry.runtime.onnx_runtime import import_onnxruntime
 from registry.runtime.progress import write_line
-from registry.typecheck import is_shipped
-from zoo.drawing.parts.pipelines.articulated import Articulated
-from zoo.drawing.parts.pipelines.heads import Heads
+from registry.signatures import call_optional
 from zoo.errors import INCOMPATIBLE, IntegrityError, ZooError
 from zoo.models.load import load
 from zoo.models.model import Model
 from zoo.models.privacy import without_local_finder
 from zoo.package.writer import staging_folder
-from zoo.tracking.parts.pipelines.student import Student
 
 Format = Literal["onnx", "torch_export"]
 Part = Literal["detector", "renderer"]
@@ -40,7 +37,6 @@ Batch = tuple[Tensor, ...]  # the inputs of a part, or its outputs
 
 PART_METHODS = {"detector": "predict", "renderer": "reconstruct"}  # part -> its method
 LANDMARK_FIELDS = ("xy", "cov", "affine", "score")  # what an exported detector may return
-STUDENT_FIELDS = ("mask", "presence")  # and those of a student, from the landmarks' extra
 METADATA_KEY = "keypoint-zoo.json"  # the description inside the file
 CHECK_BATCH_SIZES = (1, 3)
 TRACE_BATCH_SIZE = 2  # not among those that are checked, so that a hard-coded batch size is found
@@ -120,7 +116,7 @@ def export(
         out: the file, ``.onnx`` or ``.pt2``; an earlier export is replaced if this one passes.
         format: ``onnx`` or ``torch_export``.
         part: ``detector``: images -> xy, and cov, affine and score if the landmarks have them,
-            and of a student also mask (B, 1, H, W) and presence (B,);
+            and the pipeline's ``exported_extras``, such as a student's mask and presence;
             ``renderer``: source, driving -> render.
         images: (N, 3, H, W) in [0, 1] to compare on, besides random ones; None for generated
             puppets. They also set the size for a model without ``preprocess``.
@@ -140,18 +136,7 @@ def export(
         raise ExportError(f"there is no part '{part}'.{did_you_mean(part, PART_METHODS)}")
     if not hasattr(model, method):
         raise ExportError(f"{type(model).__name__} has no {part}: it lacks a method {method}().")
-    # A trace would keep the example's choices. A user's class may mean something else by the name.
-    built_in = (base for base in type(model).__mro__ if is_shipped(base))
-    if any(vars(base).get("differentiable") is False for base in built_in):
-        raise ExportError(
-            f"{type(model).__name__} searches each image step by step, which an exported graph "
-            "cannot hold. Use it from Python."
-        )
-    if part == "renderer" and isinstance(model, (Articulated, Heads)):
-        raise ExportError(
-            f"{type(model).__name__} searches a picture for its subject before it draws, which "
-            "an exported graph cannot hold. Draw from Python, or export only the detector."
-        )
+    _check_exportable(model, part)
     size = _get_image_size(model, images)
     test_images = _generate_images(size) if images is None else images.detach().float().cpu()
     generator = torch.Generator().manual_seed(0)
@@ -160,9 +145,8 @@ def export(
     framing = (
         model.preprocess.to_record() if isinstance(model, Model) and model.preprocess else None
     )
-    window_keys = ("window_scale", "area_scale") if isinstance(model, Student) else ()
     with torch.no_grad():
-        net = _wrap_for_export(model, part, test_images)
+        net, facts = _wrap_for_export(model, part, test_images)
         description = {
             "part": part,
             "inputs": net.inputs,
@@ -171,7 +155,7 @@ def export(
             **({"preprocess": without_local_finder(framing)} if framing else {}),
             "range": [0, 1],
             "takes_crops": takes_crops,
-            **{key: float(getattr(model, key)) for key in window_keys},
+            **facts,
             "keypoints": getattr(model, "keypoints", None),
         }
         batches = _make_test_batches(net.inputs, test_images, generator)
@@ -208,24 +192,40 @@ def export(
     return ExportResult(out, differences, net.inputs, net.outputs, takes_crops)
 
 
-def _wrap_for_export(model: nn.Module, part: str, test_images: Tensor) -> Detector | Renderer:
-    """Return a copy of the model as a network from tensors to tensors."""
+def _check_exportable(model: nn.Module, part: str) -> None:
+    """Raise ExportError if a pipeline's ``exported_parts`` lack this one."""
+    parts = getattr(model, "exported_parts", PART_METHODS)
+    if part == "renderer" and "renderer" not in parts and "detector" in parts:
+        raise ExportError(
+            f"{type(model).__name__} searches a picture for its subject before it draws, which "
+            "an exported graph cannot hold. Draw from Python, or export only the detector."
+        )
+    if part not in parts:
+        raise ExportError(
+            f"{type(model).__name__} searches each image step by step, which an exported graph "
+            "cannot hold. Use it from Python."
+        )
+
+
+def _wrap_for_export(
+    model: nn.Module, part: str, test_images: Tensor
+) -> tuple[Detector | Renderer, dict[str, Any]]:
+    """Return a copy of the model that maps tensors to tensors, and the facts that it states."""
     pipeline: Any = copy.deepcopy(model).float().cpu().requires_grad_(False)
     # Only the pipeline's own predict can be traced: Model.predict checks the values of its input.
     if isinstance(pipeline, Model):
         pipeline.__class__ = pipeline.pipeline_class  # type: ignore[assignment]
     vars(pipeline).pop("predict", None)  # a wrapper set on the instance
     pipeline.to(memory_format=torch.contiguous_format)  # the only one torch.export.save supports
+    facts = call_optional(pipeline, "prepare_export") or {}
     if part == "renderer":
-        return Renderer(pipeline).eval()
+        return Renderer(pipeline).eval(), facts
     landmarks = pipeline.eval().predict(test_images[:1]).landmarks
     if not landmarks.xy.shape[1]:
         raise ExportError(f"{type(model).__name__} has no {part}: it finds no landmarks.")
     fields = [name for name in LANDMARK_FIELDS if getattr(landmarks, name) is not None]
-    if isinstance(pipeline, Student):
-        fields += STUDENT_FIELDS
-        pipeline.mirrors = False  # a graph cannot decide to look twice
-    return Detector(pipeline, fields).eval()
+    fields += getattr(pipeline, "exported_extras", ())
+    return Detector(pipeline, fields).eval(), facts
 
 
 def _get_image_size(model: nn.Module, images: Tensor | None) -> ImageSize:

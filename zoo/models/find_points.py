@@ -14,10 +14,8 @@ from components.ops.grid import at_least_float32
 from components.rendering.methods import finds_subject
 from registry.contract import need
 from registry.image_size import as_pair
-from zoo.drawing.parts.pipelines.portrait import Portrait
 from zoo.models.given_images import iter_batches
 from zoo.models.preprocess import Preprocess, PreprocessedImages
-from zoo.tracking.parts.pipelines.student import Student
 
 Model = Any  # a `zoo.Model`, whose ``forward`` imports this module
 
@@ -49,7 +47,7 @@ def _looks_for_subject(model: Model, preprocess: Preprocess) -> bool:
     """Return whether ``zoo.predict`` locates the subject, with a detector, a finder or a search."""
     has_pose_search = bool(model.min_rating) and model.usual_pose is not None
     needs_crops = model.takes_crops or bool(preprocess.crop_size)
-    has_own_search = finds_subject(model) or isinstance(model, (Portrait, Student))
+    has_own_search = finds_subject(model) or model.searches_images or model.follows_mask
     return needs_crops or has_pose_search or has_own_search
 
 

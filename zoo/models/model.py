@@ -24,7 +24,7 @@ from registry.data.out_of_distribution import (
 )
 from registry.findings import Finding, warn
 from registry.image_size import as_pair
-from registry.protocols import TopDownModel, with_defaults
+from registry.protocols import FindsSubject, TopDownModel, with_defaults
 from registry.typecheck import is_shipped
 from zoo.catalog.abilities import METHODS, advise_models
 from zoo.catalog.entry import Entry
@@ -51,7 +51,8 @@ class Model(nn.Module):
     The object is an instance both of this class and of its pipeline's class, so it has the
     pipeline's submodules, state-dict keys and methods (``reconstruct``, ``animate``, ...). It can
     be copied, pickled, moved with ``to`` and fine-tuned like any module. It also has all
-    attributes of :class:`registry.protocols.TopDownModel`.
+    attributes of :class:`registry.protocols.TopDownModel` and
+    :class:`registry.protocols.FindsSubject`.
 
     Attributes:
         entry: its row of the index; derived from the package or run if it has none.
@@ -113,7 +114,9 @@ class Model(nn.Module):
         # object changes its class instead, as with torch.nn.utils.parametrize.
         if not isinstance(pipeline, Model):
             pipeline.__class__ = _model_class(cast(type, type(pipeline)))
-        model = with_defaults(cast(Model, pipeline), TopDownModel)
+        model = cast(Model, pipeline)
+        for protocol in (TopDownModel, FindsSubject):
+            with_defaults(model, protocol)
         model.entry = entry
         model.keypoints = keypoints
         model.preprocess = preprocess

@@ -13,12 +13,12 @@ from torch.nn import functional as F
 import registry
 import zoo
 from components.data.media.video import VideoReader
+from components.data.synthetic.face_drawing import FACE_POINTS, draw_face
 from registry.contract import Landmarks
 from zoo.catalog.entry import Entry
 from zoo.cli import main
 from zoo.drawing.portrait.head_warping import inner_box
 from zoo.models.preprocess import Preprocess
-from zoo.tracking.finders.face_drawing import FACE_POINTS, draw_face
 
 SIDE = 128
 SHIRT = (0, 0, 255)

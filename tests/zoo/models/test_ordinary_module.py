@@ -14,13 +14,13 @@ from torch.testing import assert_close
 
 import zoo
 from components.base_pipeline import BasePipeline
+from components.data.synthetic.face_drawing import draw_face
 from components.datasets.puppets import Puppets
 from registry.contract import Batch, Landmarks, Outputs
 from tests.support.cases import sweep
 from tests.support.paths import ROOT
 from zoo.drawing.parts.pipelines.heads import Heads
 from zoo.errors import HubUnreachableError, NotCachedError
-from zoo.tracking.finders.face_drawing import draw_face
 
 pytestmark = pytest.mark.filterwarnings("ignore::zoo.KeypointZooWarning")
 

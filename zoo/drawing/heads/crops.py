@@ -12,9 +12,8 @@ from components.ops.grid import at_least_float32
 from components.ops.image import windows
 from components.ops.image.rescale import resize
 from registry.contract import Landmarks
+from registry.instances import MIN_SUBJECT_SCORE
 from registry.protocols import InstanceDetector
-
-MIN_HEAD_SCORE = 0.5
 
 Box = tuple[int, int, int, int]  # left, top, width and height in pixels
 
@@ -26,7 +25,7 @@ def find_heads(detector: InstanceDetector, pictures: Tensor) -> list[Tensor]:
     """
     frames = (255 * pictures.float()).round().clamp(0, 255).byte().movedim(1, -1).contiguous()
     heads = []
-    for found in detector.find_instances(list(frames.cpu().numpy()), MIN_HEAD_SCORE, 1.0):
+    for found in detector.find_instances(list(frames.cpu().numpy()), MIN_SUBJECT_SCORE, 1.0):
         sides = torch.tensor(found.sides)
         rows = torch.column_stack((torch.tensor(found.centers) + 0.5, sides))
         heads.append(rows[sides.argsort(descending=True, stable=True)])

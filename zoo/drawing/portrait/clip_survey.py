@@ -11,6 +11,7 @@ from typing import NamedTuple
 import torch
 from torch import Tensor
 
+from components.data.synthetic.face_drawing import FACE_POINTS
 from components.ops.image import windows
 from components.ops.image.rescale import shrink
 from components.ops.warp import warp
@@ -27,7 +28,6 @@ from zoo.drawing.portrait.face_finding import (
 )
 from zoo.drawing.portrait.face_tracking import FaceTracker, TrackedFace
 from zoo.drawing.reference_choice import MAX_SPAN, choose_frame, spread_frames
-from zoo.tracking.finders.face_drawing import FACE_POINTS
 
 SEARCHED_FRAMES = (0, 1, 4, 12, 32, 80, 200, 500)  # a search takes seconds, so they thin out
 THUMBNAIL_SIZE = 32

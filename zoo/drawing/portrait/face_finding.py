@@ -12,11 +12,11 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
+from components.data.synthetic.face_drawing import FACE_POINTS
 from components.ops.grid import at_least_float32, plane
 from components.ops.image import windows
 from registry.contract import Landmarks, as_encoding, need
 from registry.protocols import Encoder, FaceFinder
-from zoo.tracking.finders.face_drawing import FACE_POINTS
 
 FACE_WINDOW = (0.0, 0.17, 0.48)  # in the head window: x, y and half the side
 VIEW_SIZE = 448  # pixels of a window that the encoder gets

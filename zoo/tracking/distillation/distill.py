@@ -28,7 +28,6 @@ from registry.subject_selection import SubjectLike, format_selection
 from registry.subjects import LABEL_FREE_FINDER
 from registry.training.job import Job
 from registry.training.networks import save_weights, train_network
-from zoo.drawing.parts.pipelines.heads import Heads
 from zoo.models.architecture import describe_as_part
 from zoo.models.load import load
 from zoo.models.model import MAX_CROP_ASPECT, Model
@@ -116,7 +115,7 @@ def distill(
     clips = [] if is_prepared(data) else find_clips(data, skipped=[], left_out=LeftOut(OSError))
     is_video = any(is_filmed(clip.files, model) for clip in clips)
     is_video = is_video if clips else has_masked_video(FrameStore(data))
-    if isinstance(model, Heads) and not is_video:
+    if model.needs_own_crops and not is_video:
         raise ConfigError(
             f"a student of '{teacher}' learns to follow one head in a video, and '{data}' is none. "
             "For photographs, predict with the teacher itself."

@@ -7,7 +7,6 @@ from typing import Any
 
 import cv2
 import numpy as np
-import torch
 
 from components.data.formats.csv_tables import write_csv
 from components.data.formats.labels import make_labels
@@ -18,7 +17,7 @@ from components.data.media.resize import fit_affine, fit_image, to_normalized, t
 from components.data.media.video import VideoReader
 from components.data.motion.cuts import are_photographs, sample_cuts
 from components.data.motion.keyframe_choice import FrameId, select_spans
-from components.data.motion.windows import box_centers, mask_box, window_around
+from components.data.motion.windows import box_centers, detection_window, mask_box, window_around
 from components.data.pseudo_labels import select_labels
 from components.data.store.reader import FrameStore, is_prepared
 from registry.config.loader import load_config
@@ -26,23 +25,22 @@ from registry.config.own_data import ANY_ROTATION_DEG
 from registry.errors import ConfigError
 from registry.findings import Finding
 from registry.image_size import as_pair
+from registry.instances import MIN_SUBJECT_SCORE
 from registry.runtime.modules import eval_mode
 from registry.runtime.progress import track_progress, write_line
 from registry.subject_selection import add_learned
 from registry.subjects import STUDENT_FINDER, TRACKED_FINDER
 from registry.type_aliases import Array
-from zoo.drawing.heads.crops import find_heads, to_box
-from zoo.drawing.parts.pipelines.heads import Heads
 from zoo.models.architecture import describe_as_part
 from zoo.models.model import Model
 from zoo.tracking.finders.students.following import Observer
 from zoo.tracking.finders.students.rounds import TRAINED_PARTS
 from zoo.tracking.finders.students.stored_examples import iter_originals, select_sure
 from zoo.tracking.inference.chain.estimates import Estimates
+from zoo.tracking.inference.chain.mask_following import make_observer
 from zoo.tracking.inference.chain.zoom import NUM_ZOOM_FRAMES
 from zoo.tracking.inference.people import PERSON, noun_of
 from zoo.tracking.inference.predictor import Predictor
-from zoo.tracking.inference.student import is_student, make_observer
 from zoo.tracking.training.prepare import prepare
 
 CONFIG = "distilled_student"
@@ -104,7 +102,7 @@ def build_student_config(
         "data.train.frame_dataset.root": str(root),
         "data.train.frame_dataset.annotations": str(out.absolute() / POINTS_FILE),
     }
-    if is_student(model):
+    if model.follows_mask:
         assert model.preprocess is not None
         defaults |= {"model": node, "image_size": model.preprocess.image_size}
         defaults["train.init"] = dict.fromkeys(TRAINED_PARTS, TEACHER_DIR)
@@ -136,9 +134,9 @@ def prepare_data(model: Model, data: Path, out: Path, subject: str | None) -> No
 def _choose_subject(model: Model, data: Path, subject: str | None) -> str | None:
     """Return what the finder is told: the user's word, or else what the teacher knows."""
     assert model.preprocess is not None
-    if subject is None and isinstance(model, Heads) and data.is_file():
-        return _locate_head(model, VideoReader(data))
-    if subject is None and is_student(model) and data.is_file():
+    if subject is None and model.needs_own_crops and data.is_file():
+        return _locate_largest(model, VideoReader(data))
+    if subject is None and model.follows_mask and data.is_file():
         subject = _locate_subject(model, VideoReader(data))
     if noun_of(model) is PERSON and not model.preprocess.subject:
         return add_learned(subject, ["person"], "")
@@ -149,15 +147,15 @@ def _choose_sought_frames(length: int) -> list[int]:
     return sorted({length * i // NUM_SOUGHT_FRAMES for i in range(NUM_SOUGHT_FRAMES)})
 
 
-def _locate_head(model: Heads, video: VideoReader) -> str | None:
-    """Return the box of the largest head in the first of a few frames that shows any."""
+def _locate_largest(model: Model, video: VideoReader) -> str | None:
+    """Return the box of the largest detection in the first of a few frames that has any."""
     numbers = _choose_sought_frames(len(video))
     for number, frame in zip(numbers, video.pick(numbers)):
-        [heads] = find_heads(
-            model.instance_detector, torch.tensor(frame).movedim(-1, 0)[None] / 255
-        )
-        if len(heads):
-            corner = np.maximum(box := to_box(heads[0]), 0)[:2]
+        [found] = model.instance_detector.find_instances([frame], MIN_SUBJECT_SCORE, 1.0)
+        if len(found):
+            largest = found.sides.argmax()
+            box = detection_window(found.centers[largest].tolist(), float(found.sides[largest]))
+            corner = np.maximum(box[:2], 0)
             sides = np.minimum(np.add(box[:2], box[2:]), frame.shape[1::-1]) - corner
             return f"{','.join(map(str, (*corner, *sides)))}@{number}"
     return None
@@ -238,7 +236,7 @@ def _iter_points(
 
     The flag is false if the teacher is a student, and does not see its own subject there.
     """
-    observer = make_observer(model) if is_student(model) else None
+    observer = make_observer(model) if model.follows_mask else None
     first = list(islice(views, NUM_ZOOM_FRAMES))
     stages = Predictor(model).make_chain(sample=lambda _: [frame for _, frame, _ in first])
     for place, frame, affine in chain(first, views):

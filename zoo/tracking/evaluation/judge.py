@@ -22,8 +22,8 @@ from registry.runtime.precision import choose_precision
 from registry.runtime.progress import log_to
 from registry.type_aliases import Array
 from zoo.models.load import best_device, load
+from zoo.tracking.inference.chain.loop import Chain
 from zoo.tracking.inference.chain.outside import clear_beyond
-from zoo.tracking.inference.chain.searching import SearchChain
 from zoo.tracking.inference.predict import predict
 from zoo.tracking.inference.predictor import Predictor
 from zoo.tracking.inference.search import choose_pose_search
@@ -75,15 +75,14 @@ class Judge:
         )
 
     @cached_property
-    def _search(self) -> SearchChain | None:
+    def _search(self) -> Chain | None:
         """The model's search, if it has one, which is set up only once for all pictures."""
         model = self._model
         if choose_pose_search(model) is None or model.instance_detector is None:
             return None
         plan = choose_precision(model, next(model.parameters()).device)
         chain = Predictor(model, num_individuals=1).make_chain(plan=plan)
-        assert isinstance(chain, SearchChain)
-        return chain.remembering()
+        return chain.start_online()
 
     def _predict(self, image: Array) -> Array:
         """Return the points (K, 2) in pixels, with NaN for those that are not found."""

@@ -18,12 +18,13 @@ from registry.config.locations import SHIPPED_CONFIG_DIR, locate_config
 from registry.config.sections import SECTION_NAMES, is_recipe
 from registry.errors import ConfigError, did_you_mean
 from registry.image_size import is_pair, require_square
+from registry.roles import PIPELINES
 from registry.training.networks import PATH_KEYS
 from zoo.moved_projects import frames_key
 from zoo.tracking.finders.students.rounds import TRAINED_PARTS as STUDENT_PARTS
 
 DEFAULT_RECIPE = "named_ensemble_v2"
-STUDENT_RECIPE, STUDENT_TYPE = "named_student", "pipelines/student"
+STUDENT_RECIPE = "named_student"
 PIXELS, FEATURES, DETECTOR = TRAINED_PARTS = ("encoder", "feature_encoder", "instance_detector")
 DETECTOR_VARIABLES = ("crop_sides", "input_side", "single")
 PIXEL_MODEL_KEYS = ("type", "bottleneck", "tta_rotations")  # as options, they are not the recipe's
@@ -64,7 +65,7 @@ class Recipe:
     @property
     def is_student(self) -> bool:
         """Whether the model is one network that also finds and masks its subject."""
-        return bool(self.model["type"] == STUDENT_TYPE)
+        return _follows_mask(self.model)
 
     @property
     def pixel_parts(self) -> tuple[str, ...]:
@@ -123,7 +124,7 @@ def load_recipe(
     """
     file = locate_config(config or DEFAULT_RECIPE).absolute()
     written = read_config(file, {})
-    is_student = written.get("model", {}).get("type") == STUDENT_TYPE
+    is_student = _follows_mask(written.get("model", {}))
     base = STUDENT_RECIPE if is_student else DEFAULT_RECIPE
     shipped = _read_shipped(DEFAULT_RECIPE, {}) | _read_shipped(base, {})
     files = _find_configs(file, written, shipped)
@@ -337,3 +338,10 @@ def _check_values(recipe: Recipe) -> None:
         for key in ("data.train.root", "data.train.annotations", "train.init"):
             if any(option.startswith(prefix + key) for option in recipe.options):
                 raise ConfigError(f"{prefix}{key} is set by fit, from DATA and --init. Remove it.")
+
+
+def _follows_mask(model: Mapping[str, Any]) -> bool:
+    """Return whether the pipeline of a ``model`` section finds and masks its subject by itself."""
+    name = model.get("type")
+    is_known = isinstance(name, str) and name in PIPELINES
+    return is_known and bool(getattr(PIPELINES.get(str(name)), "follows_mask", False))

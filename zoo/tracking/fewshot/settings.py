@@ -52,7 +52,6 @@ from zoo.tracking.fewshot.recipe import (
 )
 from zoo.tracking.fewshot.training.head_training import HEAD_FILE, build_feature_encoder
 from zoo.tracking.finders.students.stored_examples import select_sure
-from zoo.tracking.inference.student import is_student
 from zoo.tracking.training.assembly import ASSEMBLED_KEY
 from zoo.tracking.training.labels.label_table import (
     LABELS_FILE,
@@ -287,7 +286,7 @@ def choose_recipe(
     if has_begun(out):
         is_chosen = trains_student(out)
     elif initial is not None:
-        is_chosen = is_student(initial)
+        is_chosen = initial.follows_mask
     elif plan is not None:
         is_chosen = Schedule.load(Path(plan)).is_student
     else:

@@ -25,9 +25,10 @@ from zoo.models.suitability import warn_if_stretched
 from zoo.tracking.finders.motion.crop_notes import format_frames
 from zoo.tracking.finders.students.stretches import find_unsure
 from zoo.tracking.inference.chain.estimates import Estimates
-from zoo.tracking.inference.chain.loop import Chain, Step
+from zoo.tracking.inference.chain.loop import Chain
 from zoo.tracking.inference.chain.outside import NOT_FOUND_SCORE
 from zoo.tracking.inference.chain.pose import ForwardPass
+from zoo.tracking.inference.chain.stages import Step
 from zoo.tracking.inference.people import noun_of
 from zoo.tracking.results.tracks import Tracks
 

@@ -23,14 +23,11 @@ from zoo.tracking.inference.chain.locators import TopDown, WholeFrames
 from zoo.tracking.inference.chain.loop import Chain
 from zoo.tracking.inference.chain.outside import clear_beyond, clear_cut_off
 from zoo.tracking.inference.chain.presence import OnlinePresence
-from zoo.tracking.inference.chain.searching import SearchChain
 from zoo.tracking.inference.chain.zoom import choose_zoom, score_frames
 from zoo.tracking.inference.predict import make_predictor
-from zoo.tracking.inference.student import StudentChain, is_student
 
 WARM_UP_SIZE = (640, 480)
 NUM_CROWDED_FRAMES = 5
-SEARCH_INTERVAL = 3  # frames; unlike `predict`, it cannot go back to where a subject has entered
 NUM_WARM_UP_CALLS = 2  # ONNX Runtime plans its memory in the first, and allocates it in the second
 
 
@@ -111,13 +108,11 @@ class LivePredictor:
             write_line(Finding("crop_expected", message))
         self._noun = predictor.noun
         self.names: list[str] = list(predictor.model.keypoints["names"])
-        self._is_student = is_student(predictor.model)
+        self._follows_mask = predictor.model.follows_mask
         with eval_mode(predictor.model):
             self._chain = predictor.make_chain(
                 None, is_video=True, sample=lambda _: examples, follows=True
             )
-        if isinstance(self._chain, StudentChain):
-            self._chain = replace(self._chain, search_interval=SEARCH_INTERVAL)
         self._tracking = predictor.make_tracking(self._chain, is_video=True)
         self._min_score = max(min_score, predictor.model.predict_thresholds.min_keypoint_score)
         self.zoom = self._chain.zoom
@@ -144,7 +139,7 @@ class LivePredictor:
         Raises:
             ValueError: the model is no student, or has had no frame.
         """
-        if self._seen is None or not self._is_student:
+        if self._seen is None or not self._follows_mask:
             raise ValueError("only a student gives masks here, once it has been given a frame.")
         found, size = self._seen
         if found.masks is None:
@@ -154,8 +149,7 @@ class LivePredictor:
 
     def reset(self) -> None:
         """Forget which animal has which row, and where it was, as before a new trial."""
-        chain = self._chain
-        self._chain = chain.remembering() if isinstance(chain, SearchChain) else chain.restart()
+        self._chain = self._chain.start_online()
         self._seen = self.presence = None
         self._track = self._tracking.start()
         self._keep_present = OnlinePresence(self._chain.pose.model.predict_thresholds)
@@ -185,7 +179,7 @@ class LivePredictor:
         self._mention_others(step.detections[0])
         found = self._keep_present(step.estimates[0])
         self._seen = found, given.image.shape[1::-1]
-        if self._is_student:
+        if self._follows_mask:
             self.presence = float(found.scores.sum())
         self._expected = np.median(found.xy, axis=1)
         rows = self._track(found)

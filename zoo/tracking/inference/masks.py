@@ -23,10 +23,8 @@ from registry.runtime.modules import eval_mode
 from registry.runtime.progress import track_progress
 from registry.subjects import Box
 from registry.type_aliases import Array
-from zoo.drawing.parts.pipelines.heads import Heads
 from zoo.models.model import Model
 from zoo.tracking.inference.crops.prepared import PreparedRecording
-from zoo.tracking.inference.student import is_student
 from zoo.tracking.results.masks import ABSENT, WHITE, Masks, MaskSpool
 from zoo.tracking.results.source_frames import iter_images, list_predicted
 from zoo.tracking.results.tracks import Tracks
@@ -38,10 +36,10 @@ View = tuple[tuple[int, int], Array, Box]  # frame and individual, the model's i
 
 def check_has_masks(model: Model, recording: Recording) -> None:
     """Raise ConfigError if neither the model nor a finder gives masks for a recording."""
-    has_own = is_student(model) and not recording.is_prepared
+    has_own = model.follows_mask and not recording.is_prepared
     if has_own or _draws_masks(model, recording) or _has_stored_masks(recording):
         return
-    if isinstance(model, Heads):
+    if model.needs_own_crops:
         problem = "but factorized-faces draws those of faces"
     elif recording.is_prepared:
         problem = "and none is stored with its crops. Crop the recording itself, with --subject X,Y"
@@ -151,7 +149,8 @@ def _iter_cropped_views(recording: PreparedRecording) -> Iterator[View]:
 def _draw_masks(model: Model, recording: Recording, tracks: Tracks, batch_size: int) -> Masks:
     """Let the model draw each frame in its own pose, and keep the mask."""
     assert tracks.sizes is not None
-    drawer = model.image_pipeline if isinstance(model, Heads) else model  # the views are crops
+    # The views are crops, which a model of whole pictures leaves to its inner pipeline.
+    drawer = getattr(model, "image_pipeline", model) if finds_subject(model) else model
     rendering = Rendering(drawer)
     spool = MaskSpool()
     keys = np.full(tracks.xy.shape[:2], ABSENT)

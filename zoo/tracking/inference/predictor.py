@@ -44,10 +44,9 @@ from registry.subject_selection import SubjectLike, format_selection
 from registry.thresholds import MAX_FLOW_INTERVAL
 from registry.type_aliases import Array
 from registry.wording import format_count
-from zoo.drawing.parts.pipelines.heads import Heads
 from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
-from zoo.tracking.finders.students.following import Observer
+from zoo.tracking.finders.students.following import Follower, Observer
 from zoo.tracking.inference.assembly import (
     filter_tracks,
     list_problems,
@@ -61,14 +60,20 @@ from zoo.tracking.inference.assembly import (
 from zoo.tracking.inference.chain.backend import MIN_PASSES, accelerate
 from zoo.tracking.inference.chain.counting import count_individuals
 from zoo.tracking.inference.chain.estimates import Estimates
-from zoo.tracking.inference.chain.locators import Locator, TopDown, WholeFrames
+from zoo.tracking.inference.chain.locating import Locator
+from zoo.tracking.inference.chain.locators import DetectionStage, TopDown, WholeFrames
 from zoo.tracking.inference.chain.loop import Chain
+from zoo.tracking.inference.chain.mask_following import (
+    CroppedMaskLocator,
+    MaskLocator,
+    make_observer,
+)
 from zoo.tracking.inference.chain.one_person import drop_intruders, has_skeleton, mend_bones
 from zoo.tracking.inference.chain.outside import clear_cut_off, score_shown_keypoints
 from zoo.tracking.inference.chain.pose import PoseEstimator, video_options
 from zoo.tracking.inference.chain.presence import find_present
 from zoo.tracking.inference.chain.resume_file import EstimateLog, read_precision
-from zoo.tracking.inference.chain.searching import MiddleSquare, SearchChain
+from zoo.tracking.inference.chain.searching import MiddleSquare, SearchLocator
 from zoo.tracking.inference.chain.temporal_decoding import NUM_PEAKS, decode
 from zoo.tracking.inference.chain.tracking import Tracking, put_main_first
 from zoo.tracking.inference.chain.zoom import NUM_ZOOM_FRAMES, choose_zoom
@@ -85,7 +90,6 @@ from zoo.tracking.inference.search import (
     with_count,
     with_shortcuts,
 )
-from zoo.tracking.inference.student import StudentChain, is_student, make_observer
 from zoo.tracking.inference.student_findings import add_findings
 from zoo.tracking.inference.timing import report_ignored
 from zoo.tracking.results.crossings import find_crossings
@@ -180,7 +184,8 @@ class Predictor:
             raise ConfigError(
                 f"each region has its own number of {noun.many}. Leave out --individuals."
             )
-        self.part, self.fill_gaps = to_part(frames), fill_gaps
+        self.part = to_part(frames)
+        self.fill_gaps = fill_gaps
         if fps is not None and not 0 < fps < math.inf:
             raise ValueError(f"--fps must be a positive number of frames per second, not {fps}.")
         preprocess = model.preprocess
@@ -191,7 +196,8 @@ class Predictor:
             )
         if min_score and not _has_scores(model, preprocess):
             raise ConfigError("this model has no confidence scores. Leave out --min-score.")
-        self.model, self.preprocess = model, preprocess
+        self.model = model
+        self.preprocess = preprocess
         self.given_subject = None if subject is None else format_selection(subject)
         self.is_finder_given = finder is not None or subject is not None
         if crop is False and self.is_finder_given:
@@ -199,19 +205,22 @@ class Predictor:
         has_detector = model.instance_detector is not None
         # Without a detector, --no-crop says that the frames are the model's crops.
         self._pose_search = choose_pose_search(model) if has_detector or crop is not False else None
-        self.finds_subjects = has_detector or is_student(model) or self._pose_search is not None
+        self.finds_subjects = has_detector or model.follows_mask or self._pose_search is not None
         is_asked = bool(crop) or self.is_finder_given
-        if is_asked and isinstance(model, Heads):
+        if is_asked and model.needs_own_crops:
             raise ConfigError(
-                f"{name} finds the heads by itself. Leave out --crop, --finder and --subject. To "
-                "choose among several heads, give --regions."
+                f"{name} finds the {_name_subjects(model)} by itself. Leave out --crop, --finder "
+                f"and --subject. To choose among several {_name_subjects(model)}, give --regions."
             )
         self.cropping: Cropping | None = None
         if is_asked or (crop is None and has_learned_crops(model) and not self.finds_subjects):
             self.cropping = Cropping.of_model(model, finder, self.given_subject, regions)
             self.cropping.is_implied = not is_asked
-        self.batch_size, self.amp = max(batch_size, 1), amp
-        self.fps, self.min_score, self.smooth = fps, min_score, smooth
+        self.batch_size = max(batch_size, 1)
+        self.amp = amp
+        self.fps = fps
+        self.min_score = min_score
+        self.smooth = smooth
         self.flow_interval = flow_interval and int(flow_interval)
         self._accelerated: dict[str, Model] = {}
         # all clips of a set share one file
@@ -234,7 +243,7 @@ class Predictor:
             if num_individuals is not None and num_individuals < 1:
                 raise ConfigError(f"--individuals must be 1 or more, not {num_individuals}.")
             self.top_down = TopDown.of_model(model, num_individuals)
-        elif is_student(model):
+        elif model.follows_mask:
             if (flow_interval or 1) > 1:
                 raise ConfigError(f"{name} is faster than the flow. Leave out --flow-interval.")
             if num_individuals not in (None, 1):
@@ -259,10 +268,10 @@ class Predictor:
 
     def restrict(self, recording: Recording) -> None:
         """Apply the user's regions and frames; raise ValueError if they do not suit a recording."""
-        if recording.is_prepared and isinstance(self.model, Heads):
+        if recording.is_prepared and self.model.needs_own_crops:
             raise ValueError(
-                "this model cuts its own crops of heads, and cannot use those of a prepared set. "
-                f"Give the recording itself: '{recording.path}'."
+                f"this model cuts its own crops of {_name_subjects(self.model)}, and cannot use "
+                f"those of a prepared set. Give the recording itself: '{recording.path}'."
             )
         if self.regions is not None and self.top_down is None and not recording.is_prepared:
             for region in (region for region in self.regions.regions if region.animals > 1):
@@ -296,12 +305,16 @@ class Predictor:
             sample: given a number, returns up to so many frames, on which the size of the animals
                 is measured. Without it, they are taken to be as large as in training.
             plan: the precisions of its networks. By default, they compute as the model does.
-            follows: whether a student finds its subject, rather than take each image for a crop.
+            follows: whether a model with ``follows_mask`` does so, rather than take each image
+                for a crop.
             fps: of the frames. People's keyframes are no further apart in time than at 25.
         """
-        if follows and is_student(self.model):
-            whole, pose = WholeFrames(self.preprocess, 1), PoseEstimator(self.model)
-            return StudentChain(whole, pose, observer=self._observer, is_ordered=is_video)
+        if follows and self.model.follows_mask:
+            locator: Locator = CroppedMaskLocator(self._observer)
+            if detect:
+                locator = MaskLocator(self._observer, Follower(self._observer), is_video)
+            whole = WholeFrames(self.preprocess, 1)
+            return Chain(whole, PoseEstimator(self.model), locator=locator)
         if plan is None:
             with use_precision(EXACT):
                 plan = choose_precision(self.model, self._device, amp=self.amp)
@@ -323,13 +336,12 @@ class Predictor:
                 return Chain(whole, pose, flow_interval=interval)
             middle: Any = with_defaults(MiddleSquare(), InstanceDetector)
             one = TopDown(middle, self.preprocess.image_size)
-            return SearchChain(
-                one, pose, search=search, is_ordered=is_video, flow_interval=interval
-            )
+            locator = SearchLocator(search=search, is_ordered=is_video)
+            return Chain(one, pose, locator=locator, flow_interval=interval)
         detection = TopDown.of_model(model, self.top_down.given_count)
         if search is not None:
             if not is_video:
-                return SearchChain(detection, pose, search=search)
+                return Chain(detection, pose, locator=SearchLocator(search=search))
             detection = replace(detection, min_confidence=search.min_confidence)
         if is_video and num_frames and thresholds.zoom_frame_interval > 1:
             num_samples = min(num_samples, math.ceil(num_frames / thresholds.zoom_frame_interval))
@@ -398,7 +410,7 @@ class Predictor:
             if isinstance(recording, PreparedRecording):
                 lost = recording.find_lost_frames(clip)
                 by_region = [each.select(~np.isin(each.frames, lost)) for each in by_region]
-            seen += [by_region.copy()] if is_student(self.model) else []
+            seen += [by_region.copy()] if self.model.follows_mask else []
             tracked = self._track(searches, by_region, cuts, recording, is_video, proofread)
             points.append(tracked.points)
         tracks = make_tracks(
@@ -412,7 +424,7 @@ class Predictor:
             individuals=self._identities.name(recording, count, tracked.given, tracked.followed),
             predicted_frames=recording.predicted_frames(len(tracked.points)),
         )
-        if is_student(self.model):
+        if self.model.follows_mask:
             is_from_fit = self.model.min_mean_score is not None
             tracks, problems, needs_labels = add_findings(tracks, seen, recording, is_from_fit)
         else:
@@ -434,7 +446,7 @@ class Predictor:
     def _choose_precision(
         self, recording: Recording, resume_files: Mapping[int, Path]
     ) -> PrecisionPlan:
-        if is_student(self.model):  # it has no backbone
+        if self.model.follows_mask:  # its observer runs the model itself
             return PrecisionPlan(self.model)
         return choose_precision(
             self.model,
@@ -456,7 +468,7 @@ class Predictor:
             *(self._weights_digest, self.model.predict_thresholds),
             *(self._digest_files(*recording.files), clip, regions, recording.part),
             *(chain.pose.num_peaks, chain.zoom, chain.flow_interval, chain.describes),
-            isinstance(chain, SearchChain),
+            chain.locator.ranks_instances,
             *(chain.detection.num_individuals, getattr(chain.detection, "given_count", None)),
         )
         return EstimateLog(chain.pose.shape, file, ascii(key), chain.pose.precision)
@@ -500,7 +512,7 @@ class Predictor:
             identities, own = self._identities.track(
                 tracking, estimates, given, fps, chain.region, search.name
             )
-            is_sorted = isinstance(chain, SearchChain) and tracking.tracker is None
+            is_sorted = chain.locator.ranks_instances and tracking.tracker is None
             if given is None and chain.region is None and not is_sorted:
                 identities = put_main_first(identities, estimates, tracking.tracker is not None)
             first = sum(column.shape[1] for column in columns)
@@ -600,7 +612,7 @@ class Predictor:
 
     def _sample_inputs(self, recording: Recording, count: int) -> list[Tensor]:
         """Return up to so many images (3, H, W) of a recording, cut as the model would get them."""
-        detection: Locator = self.top_down or WholeFrames(self.preprocess, 1)
+        detection: DetectionStage = self.top_down or WholeFrames(self.preprocess, 1)
         if isinstance(recording, PreparedRecording):
             crops = recording.sample_crops(count)
         else:
@@ -619,6 +631,11 @@ class Predictor:
         if plan.precision not in self._accelerated:
             self._accelerated[plan.precision] = accelerate(model)
         return self._accelerated[plan.precision]
+
+
+def _name_subjects(model: Model) -> str:
+    """Return what messages call the subjects of a model's detector, in the plural."""
+    return "heads" if hasattr(model.instance_detector, "noun") else "subjects"
 
 
 def _has_scores(model: Model, preprocess: Preprocess) -> bool:

@@ -14,7 +14,7 @@ from components.data.formats.coco import read_coco
 from components.data.media.frame import Frame
 from components.data.media.images import read_image
 from components.ops.stats.calibration import TOLERANCE, UNCALIBRATED, fit_calibration
-from registry.build import build_model
+from registry.build import build_model, resolve
 from registry.composition.inferences import INFERRED_KEY, NOTES_KEY
 from registry.config import init_from
 from registry.config.init_from import flatten
@@ -37,7 +37,6 @@ from zoo.models.load import load
 from zoo.tracking.inference.chain.locators import TopDown
 from zoo.tracking.inference.chain.loop import Chain
 from zoo.tracking.inference.chain.pose import PoseEstimator
-from zoo.tracking.parts.pipelines.ensemble import Ensemble
 from zoo.tracking.training.assembly import assemble_run, write_run
 from zoo.tracking.training.presence import calibrate_presence
 from zoo.training.initial_weights import initial_weights
@@ -69,7 +68,7 @@ def train_recipe(
     """
     cfg = load_config(recipe)
     init = cfg["train"]["init"]
-    part = "encoder" if _is_ensemble(cfg) else next(iter(init), "PART")
+    part = "encoder" if _needs_calibration(cfg) else next(iter(init), "PART")
     main = init_from.split_reference(init.get(part, ""))[0]
     if main not in cfg.get("origins", {}):
         raise ConfigError(
@@ -98,8 +97,9 @@ def train_recipe(
             return _score(work_dir)
 
 
-def _is_ensemble(cfg: Mapping[str, Any]) -> bool:
-    return bool(cfg["model"]["type"] == "pipelines/ensemble")
+def _needs_calibration(cfg: Mapping[str, Any]) -> bool:
+    """Return whether a recipe's pipeline asks for its scores to be calibrated on ``data.train``."""
+    return bool(getattr(resolve(cfg["model"]["type"], "model"), "needs_calibration", False))
 
 
 def _settings(cfg: Mapping[str, Any]) -> dict[str, Any]:
@@ -136,7 +136,7 @@ def _try_recipe(cfg: Mapping[str, Any], work_dir: Path) -> list[Stage]:
     try:
         stages = list_stages(Stage(cfg, work_dir, work_dir.parent))
         crops = LazyDatasets(parse_section(cfg, "data"))("train")
-        if _is_ensemble(cfg) and (crops is None or not crops.keypoint_names):
+        if _needs_calibration(cfg) and (crops is None or not crops.keypoint_names):
             raise ConfigError("data.train: a recipe needs labelled crops to calibrate its scores.")
         if cfg.get("presence_frames"):
             read_coco(Path(cfg["presence_frames"]))
@@ -153,7 +153,7 @@ def _assemble(cfg: dict[str, Any], main_run: Path, work_dir: Path, name: str | N
     """Write the run of a recipe whose parts are trained, with all that is calibrated in it."""
     model = build_model(cfg)
     cfg, _ = load_initial_weights(model, cfg, work_dir.parent, initial_weights)
-    if _is_ensemble(cfg):
+    if _needs_calibration(cfg):
         crops = LazyDatasets(parse_section(cfg, "data"))("train")
         cfg["keypoint_names"] = list(cfg.get("keypoint_names") or crops.keypoint_names)
         cfg["model"]["calibration"] = _calibrate_scores(model.eval().to(select_device()), crops)
@@ -164,7 +164,7 @@ def _assemble(cfg: dict[str, Any], main_run: Path, work_dir: Path, name: str | N
         assemble_run(model, cfg, main_run, work_dir, name)
 
 
-def _calibrate_scores(model: Ensemble, crops: Any) -> list[float]:
+def _calibrate_scores(model: Any, crops: Any) -> list[float]:
     """Return the ``calibration`` of a model from a dataset that it has not learned."""
     model.calibration, rng, masses, errors = UNCALIBRATED, np.random.default_rng(0), [], []
     for start in range(0, len(crops), BATCH_SIZE):

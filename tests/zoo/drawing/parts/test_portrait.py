@@ -9,6 +9,7 @@ from scipy.ndimage import gaussian_filter
 import zoo
 from components.compositors.inpaint import Inpaint
 from components.data.media.video import VideoReader
+from components.data.synthetic.face_drawing import FACE_POINTS, draw_face
 from components.motions.dis_flow import DisFlow
 from components.ops.image import windows
 from registry import load_config
@@ -18,7 +19,6 @@ from zoo.cli import main
 from zoo.drawing.animate import animate
 from zoo.drawing.parts.pipelines.portrait import Portrait
 from zoo.drawing.portrait.face_finding import Face, drawn_points
-from zoo.tracking.finders.face_drawing import FACE_POINTS, draw_face
 
 LOOKS = {"skin": (150, 100, 70), "hair": (20, 18, 18), "shirt": (160, 60, 50)}
 SIDE, LEFT, TOP = 200, 330, 160  # of the portrait, in a picture of 560 x 360

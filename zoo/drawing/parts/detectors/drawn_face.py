@@ -8,6 +8,7 @@ from typing import NamedTuple
 import torch
 from torch import Tensor, nn
 
+from components.data.synthetic.face_drawing import draw_face
 from components.ops.grid import axis, plane
 from components.ops.image import windows
 from components.ops.warp import warp
@@ -23,7 +24,6 @@ from zoo.drawing.portrait.face_finding import (
     face_window,
 )
 from zoo.drawing.portrait.feature_matching import STIFFNESS, fit_map, search
-from zoo.tracking.finders.face_drawing import draw_face
 
 MAX_ALIGNMENTS = 3
 MAX_ALIGNMENT_ERROR = 0.05  # in half sides of the face window

@@ -12,6 +12,7 @@ from components.base_pipeline import RenderingPipeline
 from components.ops.grid import at_least_float32
 from components.ops.image import windows
 from components.ops.stats.calibration import UNCALIBRATED, calibrated_logits, mass_around
+from registry.card_text import CardText
 from registry.contract import Batch, Landmarks, Outputs, Pose, as_encoding, need, nested
 from registry.findings import Finding, warn
 from registry.protocols import (
@@ -85,6 +86,20 @@ class Articulated(RenderingPipeline):
     main_group = "parts"
     layer_names = ("mask", "foreground", "background")
     decode_over_time = True
+    draws_opacity = True
+    driven_by = "joints"
+    exported_parts = ("detector",)
+    card = CardText(
+        summary=(
+            "draws the person of a photograph in the poses of a clip. It also tracks the joints "
+            "of people"
+        ),
+        commands=(
+            "animate {} photo.jpg clip.mp4 --out moved.mp4",
+            "predict {} clip.mp4 --out results",
+        ),
+        cropped_subject="one person",
+    )
     # No weights of its own decide these, and they improve from release to release.
     unverified_stages = ("render", "layers", "motion", "forecast")
     working_size: int

@@ -37,6 +37,14 @@ class HeadForecast(Heads):
     """
 
     task = "forecasting"
+    card = replace(
+        Heads.card,
+        summary="moves the head of a photograph, as a clip shows it or by itself",
+        commands=(
+            "animate {} photo.jpg clip.mp4 --out moved.mp4",
+            "forecast {} photo.jpg --out next.mp4",
+        ),
+    )
 
     @property
     def frames(self) -> int:

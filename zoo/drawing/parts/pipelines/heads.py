@@ -12,6 +12,7 @@ from components.base_pipeline import RenderingPipeline, predict_with_grad
 from components.ops.grid import at_least_float32
 from components.rendering.animation import Rendering, as_renders, find_poses
 from components.rendering.methods import find_layer_names
+from registry.card_text import CardText
 from registry.composition.wiring import Wiring
 from registry.contract import Batch, Landmarks, Outputs, map_tensors, need
 from registry.protocols import (
@@ -35,6 +36,12 @@ NO_HEAD = (
     "no {noun} is found in {where}. It must be upright and look roughly ahead. If it is small or "
     "touches another, crop the picture around it."
 )
+NO_SUBJECT = "no subject is found in {where}. If it is small, crop the picture around it."
+CARD_EXAMPLE = """\
+image = np.zeros((120, 160, 3), np.uint8)  # yours: RGB, any size; or a list of images, or a path
+tracks = zoo.predict(model, image)
+tracks.xy  # (1, N, {count}, 2): frames, heads, landmarks, and x and y in pixels of the image
+"""
 
 
 @PIPELINES.register_module("pipelines/heads")
@@ -66,6 +73,19 @@ class Heads(RenderingPipeline):
 
     frozen_parts: ClassVar[tuple[str, ...]] = ("image_pipeline", "instance_detector", "motion")
     critic_parts = ()
+    needs_own_crops = True
+    draws_locally = True
+    driven_by = "follower"
+    exported_parts = ("detector",)
+    card = CardText(
+        summary="finds heads in photographs and clips, and draws one in the pose of another",
+        commands=(
+            "predict {} clip.mp4 --out results",
+            "swap {} photo.jpg other.jpg --out swapped.png",
+        ),
+        cropped_subject="one head",
+        example=CARD_EXAMPLE,
+    )
     working_size: int
 
     def __init__(
@@ -164,9 +184,9 @@ class Heads(RenderingPipeline):
         found = crops.find_heads(self.instance_detector, pictures)
         found = [crops.select_within(heads, box) for heads in found]
         if not all(map(len, found)):
-            noun = getattr(self.instance_detector, "noun", "head")
+            noun = getattr(self.instance_detector, "noun", None)
             where = where if box is None else f"the box of {where}"
-            raise ValueError(NO_HEAD.format(noun=noun, where=where))
+            raise ValueError((NO_HEAD if noun else NO_SUBJECT).format(noun=noun, where=where))
         return [crops.to_box(heads[0]) for heads in found]
 
     def _look(self, pictures: Sequence[Tensor], boxes: Sequence[crops.Box]) -> list[Landmarks]:

@@ -12,6 +12,7 @@ from components.base_pipeline import BasePipeline
 from components.ops.confidence import MIN_SCORE
 from components.ops.image import windows
 from components.rendering.animation import RenderingMixin
+from registry.card_text import CardText
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.findings import Finding, warn
 from registry.protocols import (
@@ -31,6 +32,12 @@ from zoo.drawing.portrait.head_warping import HeadWarper
 from zoo.drawing.portrait.poses import ClipDriver, bend
 
 MIN_OTHER_SCORE = 0.8  # relative to the first face's; a collar may just pass min_score
+CARD_EXAMPLE = """\
+picture = draw_face(256, skin=(120, 80, 60))  # yours: RGB, any size
+frames = [draw_face(256, mouth=t / 4) for t in range(5)]  # yours: a clip of someone who speaks
+source, driving = model.preprocess(picture).images[0], model.preprocess(frames).images
+model.transfer(source, driving)  # (5, 3, 256, 256) in [0, 1]; tensors may have any size
+"""
 
 
 @PIPELINES.register_module("pipelines/portrait")
@@ -79,6 +86,13 @@ class Portrait(RenderingMixin, BasePipeline):
     main_group = "parts"
     task = "motion-transfer"
     differentiable = False
+    searches_images = True
+    driven_by = "face"
+    exported_parts = ()
+    card = CardText(
+        example=CARD_EXAMPLE,
+        imports="import zoo\nfrom components.data.synthetic.face_drawing import draw_face",
+    )
     fills = infers = frozenset({"landmarks", "landmarks.score"})
     working_size: int
 

@@ -18,6 +18,7 @@ from components.ops.landmark_states import constant_velocity, keep_grounded
 from components.ops.stats.calibration import UNCALIBRATED
 from components.ops.warp import warp
 from components.rendering.context_background import context_background, measure_zoom
+from registry.card_text import CardText
 from registry.contract import Batch, Landmarks, Outputs, map_tensors, need
 from registry.findings import Finding, warn
 from registry.limits import MAX_FORECAST_SECONDS, check_forecast_length, refuse_above
@@ -65,6 +66,10 @@ NOBODY = (
     "no person is found in the last frames of the clip. Give a clip that ends with the head, the "
     "shoulders and the arms of one in view, or --box around one who is small in the picture."
 )
+CARD_EXAMPLE = """\
+frames = torch.zeros(1, 20, 3, 120, 160)  # yours: consecutive, RGB in [0, 1], any size
+model.forecast(frames, 10, fps=30)  # (1, 10, 3, 120, 160) in [0, 1]
+"""
 
 
 @PIPELINES.register_module("pipelines/pose_forecast")
@@ -99,6 +104,12 @@ class PoseForecast(Articulated):
     frozen_parts = (*Articulated.frozen_parts, "part_encoder")
     main_group = "predictor"
     context_background = True
+    card = CardText(
+        summary="finds the main person in whole frames, and continues their clip",
+        commands=("forecast {} clip.mp4 --out next.mp4",),
+        example=CARD_EXAMPLE,
+        imports="import torch\n\nimport zoo",
+    )
 
     def __init__(
         self,

@@ -16,6 +16,7 @@ from zoo.models.publishing.model_card.description import (
     escape,
     get_backbone_license,
     get_backbones,
+    get_card_text,
     inline_code,
     render_backbone_licences,
     render_coordinates,
@@ -50,7 +51,7 @@ PIPELINE_TAGS = {
 }
 # these learn named keypoints from unpaired poses, not from labelled images
 POSE_PRIOR_PIPELINES = ("reconstruction", "feature_reconstruction", "pose_autoencoder")
-USAGE_EXAMPLES = {  # by task, or by pipeline if the task's example does not fit it
+USAGE_EXAMPLES = {  # by task, for a pipeline whose ``card`` has no example
     "keypoint-detection": """\
 image = np.zeros((120, 160, 3), np.uint8)  # yours: RGB, any size; or a list of images, or a path
 tracks = zoo.predict(model, image)
@@ -77,26 +78,8 @@ found.centers, found.sides, found.scores  # of a square crop around each animal,
 drawn = model.rasterizer(Landmarks(xy=torch.zeros(1, {count}, 2)))  # yours: (x, y) in [-1, 1]
 model.bottleneck(drawn).xy  # read back from the drawing: (1, {count}, 2)
 """,
-    "pipelines/pose_forecast": """\
-frames = torch.zeros(1, 20, 3, 120, 160)  # yours: consecutive, RGB in [0, 1], any size
-model.forecast(frames, 10, fps=30)  # (1, 10, 3, 120, 160) in [0, 1]
-""",
-    "pipelines/heads": """\
-image = np.zeros((120, 160, 3), np.uint8)  # yours: RGB, any size; or a list of images, or a path
-tracks = zoo.predict(model, image)
-tracks.xy  # (1, N, {count}, 2): frames, heads, landmarks, and x and y in pixels of the image
-""",
-    "pipelines/portrait": """\
-picture = draw_face(256, skin=(120, 80, 60))  # yours: RGB, any size
-frames = [draw_face(256, mouth=t / 4) for t in range(5)]  # yours: a clip of someone who speaks
-source, driving = model.preprocess(picture).images[0], model.preprocess(frames).images
-model.transfer(source, driving)  # (5, 3, 256, 256) in [0, 1]; tensors may have any size
-""",
 }
-USAGE_EXAMPLES["pipelines/head_forecast"] = USAGE_EXAMPLES["pipelines/heads"]
 USAGE_IMPORTS = {
-    "pipelines/portrait": ("import zoo\nfrom zoo.tracking.finders.face_drawing import draw_face"),
-    "pipelines/pose_forecast": "import torch\n\nimport zoo",
     "pose-regression": "import torch\n\nimport zoo\nfrom registry.contract import Landmarks",
 }
 FINDER_DOWNLOADS = {
@@ -263,12 +246,12 @@ def _dump_yaml(value: Any) -> str:
 def render_usage(config: Mapping[str, Any], reference: str) -> str:
     """Return an example that loads ``reference``, and what else the model needs."""
     task, num_frames = config["task"], max(2, config["preprocess"]["frames"])
-    task = kind if (kind := config["architecture"]["type"]) in USAGE_EXAMPLES else task
     quoted = json.dumps(single_line(reference), ensure_ascii=False)
-    code = USAGE_EXAMPLES.get(task, "").format(
+    own = get_card_text(config)
+    code = (own.example or USAGE_EXAMPLES.get(task, "")).format(
         frames=num_frames, count=config["keypoints"]["count"]
     )
-    imports = USAGE_IMPORTS.get(task, "import numpy as np\n\nimport zoo")
+    imports = own.imports or USAGE_IMPORTS.get(task, "import numpy as np\n\nimport zoo")
     plugins = "".join(
         f"\n\nThis needs the plugin {inline_code(plugin['distribution'])}, which is installed "
         "separately."
@@ -306,7 +289,7 @@ def _find_own_components(config: Mapping[str, Any]) -> list[str]:
 
 def _render_crop_advice(config: Mapping[str, Any], reference: str) -> str:
     """Return the commands and the advice on crops; '' for a model of whole frames."""
-    name, pipeline = shlex.quote(single_line(reference)), config["architecture"]["type"]
+    name = shlex.quote(single_line(reference))
     predict = "predict {} clip.mp4 --out results"
 
     def advise(text: str, commands: Sequence[str], subject: str = "") -> str:
@@ -317,27 +300,8 @@ def _render_crop_advice(config: Mapping[str, Any], reference: str) -> str:
         )
         return f"This model {text}:\n\n```bash\n{lines}```\n\n{crops if subject else ''}"
 
-    if pipeline == "pipelines/student":
-        text = (
-            "finds the subject that it was taught in whole frames, and gives its points and its "
-            "mask. It needs no other network, and says where it does not see that subject"
-        )
-        return advise(text, [predict], "the subject")
-    if pipeline == "pipelines/pose_forecast":
-        text = "finds the main person in whole frames, and continues their clip"
-        return advise(text, ["forecast {} clip.mp4 --out next.mp4"])
-    if pipeline == "pipelines/heads":
-        text = "finds heads in photographs and clips, and draws one in the pose of another"
-        swap = "swap {} photo.jpg other.jpg --out swapped.png"
-        return advise(text, [predict, swap], "one head")
-    if pipeline == "pipelines/head_forecast":
-        text = "moves the head of a photograph, as a clip shows it or by itself"
-        animate = "animate {} photo.jpg clip.mp4 --out moved.mp4"
-        return advise(text, [animate, "forecast {} photo.jpg --out next.mp4"], "one head")
-    if pipeline == "pipelines/articulated":
-        text = "draws the person of a photograph in the poses of a clip. It also tracks the joints"
-        animate = "animate {} photo.jpg clip.mp4 --out moved.mp4"
-        return advise(f"{text} of people", [animate, predict], "one person")
+    if (own := get_card_text(config)).summary:
+        return advise(own.summary, own.commands, own.cropped_subject)
     if has_detector(config):
         text = "finds its subjects in whole frames, and tracks them in a video"
         return advise(text, [predict], "one subject")

@@ -6,18 +6,16 @@ Names and texts may come from anywhere, so each is escaped.
 import json
 import re
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from zoo.catalog.overview import TASK_VERBS
 from zoo.errors import PublishRefusedError
 from zoo.formatting import format_number
 from zoo.package.schema import BackboneReference, describe_input, get_references
 
-STUDENT = "pipelines/student"
-STUDENT_LIMIT = (
-    "It knows only the subject and the views that it was taught, and follows one subject at a "
-    "time. It may take a lookalike for it. Frames without its subject get no points."
-)
+if TYPE_CHECKING:
+    from registry.card_text import CardText
+
 RESULT_ORIGINS = {
     "ours": "Measured with this package",
     "third-party": "Measured by others",
@@ -107,13 +105,32 @@ def render_landmarks(keypoints: Mapping[str, Any]) -> str:
     return f"{meaning}\n\n{render_list(items)}"
 
 
+def get_card_text(config: Mapping[str, Any]) -> CardText:
+    """Return what the pipeline of a package says about itself; nothing if it is not installed."""
+    from registry.card_text import CardText  # registry loads mmengine
+
+    text = getattr(_find_pipeline(config), "card", None)
+    return text if isinstance(text, CardText) else CardText()
+
+
+def _find_pipeline(config: Mapping[str, Any]) -> type | None:
+    from registry.errors import ConfigError  # registry loads mmengine
+    from registry.roles import PIPELINES
+
+    try:
+        pipeline: type = PIPELINES.get(config["architecture"]["type"])
+    except ConfigError:
+        return None
+    return pipeline
+
+
 def render_coordinates(config: Mapping[str, Any]) -> str:
     """Return how images are prepared, and the coordinates of the points."""
     from registry.framing import has_details, summarize  # registry loads mmengine
 
     images, points = config["preprocess"], config["coordinates"]
     size = images["image_size"]
-    own_outputs = ("mask", "presence") if config["architecture"]["type"] == STUDENT else ()
+    own_outputs = getattr(_find_pipeline(config), "exported_extras", ())
     items = {
         "network input": describe_input(size) if size else "any size",
         "images are fitted by": inline_code(images["fit"]),
@@ -145,8 +162,8 @@ def render_limits(config: Mapping[str, Any], results: Sequence[Mapping[str, Any]
     if results and not any(row["origin"] == "ours" for row in results):
         lines.append("No number above was measured with these weights.")
     images = config["preprocess"]
-    if config["architecture"]["type"] == STUDENT:
-        return "\n".join(f"- {line}" for line in (*lines, STUDENT_LIMIT) if line)
+    if limit := get_card_text(config).limit:
+        return "\n".join(f"- {line}" for line in (*lines, limit) if line)
     if images.get("crop"):
         lines.append("The same rectangle is cut out of every image, so the camera must not move.")
     elif images["fit"] == "stretch" and isinstance(images["image_size"], list):

@@ -2,6 +2,7 @@
 
 import math
 from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
 from itertools import batched, product
 from typing import Any, NamedTuple
 
@@ -19,6 +20,8 @@ from components.data.motion.windows import (
     window_around,
 )
 from components.layers.acceleration import Accelerator, can_accelerate
+from components.rendering.animation import find_poses
+from registry.signatures import find_method
 from registry.subjects import Box
 from registry.type_aliases import Array
 from zoo.tracking.finders.students.stretches import MIN_PRESENCE, SURE_PRESENCE
@@ -86,7 +89,7 @@ class Observer:
     """Shows windows of frames to a student.
 
     Args:
-        student: a ``pipelines/student`` in evaluation mode; it runs on the device that it is on.
+        student: a pipeline with ``follows_mask`` in evaluation mode; it runs on its own device.
         size: side S of its images.
     """
 
@@ -96,9 +99,11 @@ class Observer:
         self._area_scale = float(student.area_scale)
         self._smallest_window = float(student.smallest_window)
         self._student = student
-        self._compute_maps = student.compute_maps
-        if can_accelerate(student):
-            self._compute_maps = Accelerator()(student.compute_maps, (3, size, size))
+        self._find_landmarks = partial(find_poses, student)
+        if compute_maps := find_method(student, "compute_maps"):
+            if can_accelerate(student):
+                compute_maps = Accelerator()(compute_maps, (3, size, size))
+            self._find_landmarks = partial(student.look, compute_maps=compute_maps)
 
     def look(self, frame: Array, window: Crop) -> SubjectDetection | None:
         """Return what a window of a frame (H, W, 3) or (H, W) shows; None if its mask is empty."""
@@ -191,7 +196,7 @@ class Observer:
         parameter = next(self._student.parameters())
         pixels = torch.from_numpy(np.stack([expand_gray(crop) for crop in crops]))
         images = pixels.to(parameter.device).permute(0, 3, 1, 2).to(parameter.dtype) / 255
-        landmarks = self._student.look(images, self._compute_maps)
+        landmarks = self._find_landmarks(images)
         points = torch.cat((landmarks.xy, landmarks.score[..., None]), dim=-1).float().cpu().numpy()
         masks = (landmarks.extra["mask"][:, 0] > 0.5).cpu().numpy()
         presences = landmarks.extra["presence"].tolist()

@@ -24,6 +24,11 @@ class WindowMask:
         encoded = cv2.imencode(".png", pixels.astype(np.uint8), (cv2.IMWRITE_PNG_BILEVEL, 1))[1]
         return cls(encoded.tobytes(), window)
 
+    def shift(self, x: int, y: int) -> WindowMask:
+        """Return the mask with its window moved by so many pixels."""
+        left, top, width, height = self.window
+        return WindowMask(self.png, (left + x, top + y, width, height))
+
     def to_pixels(self) -> Array:
         """Return the pixels (h, w) bool."""
         return np.array(cv2.imdecode(np.frombuffer(self.png, np.uint8), cv2.IMREAD_GRAYSCALE), bool)
@@ -54,6 +59,13 @@ class Estimates:
     def of_frame(cls, scores: Array, sides: Array, peaks: Array) -> Estimates:
         """Return the estimates of a single frame."""
         return cls(np.array([len(scores)]), scores, sides, peaks)
+
+    def shift(self, x: int, y: int) -> Estimates:
+        """Return the estimates with their points and masks moved by so many pixels."""
+        masks = self.masks
+        if masks is not None:
+            masks = np.array([each.shift(x, y) for each in masks], object)
+        return replace(self, peaks=self.peaks + np.array([x, y, 0], np.float32), masks=masks)
 
     @classmethod
     def concatenate(cls, parts: Iterable[Estimates]) -> Estimates:

@@ -25,8 +25,8 @@ from zoo.tracking.inference.chain.estimates import Estimates
 from zoo.tracking.inference.chain.scenery import Scenery
 
 
-class Locator(Protocol):
-    """The first stage of the chain: :class:`WholeFrames` or :class:`TopDown`.
+class DetectionStage(Protocol):
+    """Detects and crops the instances of frames: :class:`WholeFrames` or :class:`TopDown`.
 
     Attributes:
         is_top_down: whether it looks for instances, so that a frame may have none or several.

@@ -2,11 +2,8 @@
 
 import math
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from itertools import islice
-from typing import NamedTuple
-
-import numpy as np
 
 from components.data.formats.regions import Region
 from components.data.media.frame import Frame
@@ -16,81 +13,45 @@ from zoo.tracking.inference.chain.appearance import describe
 from zoo.tracking.inference.chain.backend import Mapper, share_cores
 from zoo.tracking.inference.chain.cuts import split_scenes
 from zoo.tracking.inference.chain.estimates import Estimates
-from zoo.tracking.inference.chain.flow import carry_poses, near_poses
+from zoo.tracking.inference.chain.flow import carry_poses
 from zoo.tracking.inference.chain.following import Follower
 from zoo.tracking.inference.chain.keyframes import (
     bisect_frames,
-    detect_in_keyframes,
-    find_missed_frames,
 )
-from zoo.tracking.inference.chain.left_right import Pairs
-from zoo.tracking.inference.chain.locators import Locator, TopDown
-from zoo.tracking.inference.chain.pose import ForwardPass, PoseEstimator
+from zoo.tracking.inference.chain.locating import Locator
+from zoo.tracking.inference.chain.locators import TopDown
 from zoo.tracking.inference.chain.presence import is_clear
 from zoo.tracking.inference.chain.scenery import Scenery
-from zoo.tracking.inference.chain.zoom import choose_zoom, score_estimates
+from zoo.tracking.inference.chain.stages import Stages, Step, join_steps
 
-# In sides of a usual crop: a view around a faint detection, and a frame that is taken as a whole.
-WIDER_VIEW, MAX_WHOLE_VIEW = 1.3, 2.0
 # Both ends of a chunk are keyframes, so the flow only saves work in long chunks.
-INTERVALS_PER_CHUNK, FLOW_MEMORY_FACTOR = 8, 4
+INTERVALS_PER_CHUNK = 8
+FLOW_MEMORY_FACTOR = 4
 
 _Seen = tuple[Estimates, Detections]  # of one frame
 
 
-class Step(NamedTuple):
-    """What the chain made of a few consecutive frames.
-
-    Attributes:
-        estimates: the instances of each frame.
-        detections: all detections of each frame, also those that were not kept.
-        first_pass: the first batch of crops with its landmarks; None if nothing was detected.
-        shots: if cuts divide the frames, the step of each shot, which has a first batch of its own.
-    """
-
-    estimates: list[Estimates]
-    detections: list[Detections]
-    first_pass: ForwardPass | None
-    shots: Sequence[Step] = ()
-
-
 @dataclass(frozen=True)
-class Chain:
-    """Finds the poses of the instances in frames. Tracking and decoding take its estimates.
+class Chain(Stages):
+    """Takes frames through region, locator, crop and network, and yields their poses.
+
+    Every model has this one chain, and differs only in its locator. Tracking and decoding over time
+    take its estimates.
 
     Attributes:
-        detection: finds and crops the instances.
-        pose: finds the keypoints of each crop.
-        use_keyframes: whether the frames are consecutive ones of a single animal, so that the
-            detector need only see some of them.
-        zoom: how many times as large the animals are as in the training frames.
-        zoom_each: whether the frames may be unrelated, so that an unclear one gets its own zoom.
-        follows: whether the frames are consecutive ones of several animals; see ``Follower``.
+        locator: decides where the network looks.
         describes: whether the estimates get the appearance of their instances.
-        region: all that it sees of a frame. Its estimates are still in pixels of the whole frame.
+        region: the part of each frame that it sees. Its estimates are still in pixels of the whole
+            frame.
         flow_interval: above 1, the frames are consecutive, and optical flow carries the points
-            between keyframes that are at most so far apart. It replaces the other two shortcuts.
-        films_people: whether the frames are consecutive ones of people, whose left and right joints
-            are easily confused.
+            between keyframes that are at most so far apart. It replaces ``use_keyframes`` and
+            ``follows``.
     """
 
-    detection: Locator
-    pose: PoseEstimator
-    use_keyframes: bool = False
-    zoom: float = 1.0
-    zoom_each: bool = False
-    follows: bool = False
+    locator: Locator = field(default_factory=Locator)
     describes: bool = False
     region: Region | None = None
     flow_interval: int = 1
-    films_people: bool = False
-
-    @property
-    def pairs(self) -> Pairs:
-        """The left and right keypoints that are told apart over time."""
-        model = self.pose.model
-        is_decoded = self.films_people and model.decode_over_time
-        return model.keypoints.get("flip_pairs", ()) if is_decoded else ()
 
     def frames_per_task(self, size: Sequence[int]) -> int:
         """Return how many frames with these two sides in pixels make one step."""
@@ -108,11 +69,20 @@ class Chain:
         return (0, 0) if self.region is None else self.region.origin
 
     def restart(self, earlier: Estimates | None = None) -> Chain:
-        """Return a chain for the frames after some estimates; this one has no memory."""
-        return self
+        """Return a chain for a new clip, or for the frames that follow the earlier estimates."""
+        if earlier is not None and self.region is not None:
+            x, y = self.origin
+            earlier = earlier.shift(-x, -y)
+        return replace(self, locator=self.locator.restart(earlier))
+
+    def start_online(self) -> Chain:
+        """Return a chain whose `step` is given the frames of a new series one by one, in order."""
+        return replace(self, locator=self.locator.start_online())
 
     def stream(self, frames: Iterable[Frame], mapper: Mapper = map) -> Iterator[Step]:
         """Yield the steps of any number of frames in order; ``mapper`` may work ahead."""
+        if self.locator.is_sequential:
+            return self._follow(frames)
         frames = iter(frames)
         tasks = (
             [first, *islice(frames, self.frames_per_task(first.image.shape[:2]) - 1)]
@@ -131,38 +101,50 @@ class Chain:
         shots = [self._step_in_shot(list(shot)) for _, shot in split_scenes(frames)]
         return join_steps(shots)._replace(shots=shots if len(shots) > 1 else ())
 
+    def _follow(self, frames: Iterable[Frame]) -> Iterator[Step]:
+        """Yield a step for each frame; the locator begins anew after each cut."""
+        for number, shot in split_scenes(frames):
+            locator = self.locator.restart() if number else self.locator
+            for step in locator.follow(self, map(self._cut, shot)):
+                yield self._to_whole_frames(step)
+
     def _step_in_shot(self, frames: Sequence[Frame]) -> Step:
-        frames = self._cut(frames)
+        frames = list(map(self._cut, frames))
         uses_flow = self.flow_interval > 1 and len({frame.image.shape for frame in frames}) == 1
-        step = self._carry(frames) if uses_flow else self._look_again(frames, self._find(frames))
-        for t, (frame, found) in enumerate(zip(frames, step.estimates)):
-            if self.describes:
-                found = replace(found, appearance=describe(frame, found))
-            if self.region is not None:
-                offset = np.array([*self.origin, 0], np.float32)
-                found = replace(found, peaks=found.peaks + offset)
-            step.estimates[t] = found
-        return step
+        step = self._carry(frames) if uses_flow else self.locator.find(self, frames)
+        if self.describes:
+            pairs = zip(frames, step.estimates)
+            described = [replace(each, appearance=describe(frame, each)) for frame, each in pairs]
+            step = step._replace(estimates=described)
+        return self._to_whole_frames(step)
+
+    def _to_whole_frames(self, step: Step) -> Step:
+        """Return a step whose estimates are moved from the region's pixels to the frame's."""
+        if self.region is None:
+            return step
+        return step._replace(estimates=[each.shift(*self.origin) for each in step.estimates])
 
     def with_scenery(self, sample: Sequence[Frame]) -> Chain:
         """Return a chain that ignores the objects in some frames of its video, if it can tell."""
         detection = self.detection
         if not isinstance(detection, TopDown) or (count := detection.num_individuals) is None:
             return self
-        limits, frames = detection.thresholds, self._cut(sample)
-        found = self._estimate(frames, detection.detect(frames, self.zoom)).estimates
+        limits = detection.thresholds
+        frames = list(map(self._cut, sample))
+        found = self.estimate(frames, detection.detect(frames, self.zoom)).estimates
         clear = [each.select(is_clear(each, limits)) for each in found]
         images = [frame.image for frame in frames]
         scenery = Scenery.from_samples(images, clear, count, limits.scenery_tolerance)
         return replace(self, detection=replace(detection, scenery=scenery))
 
-    def _cut(self, frames: Sequence[Frame]) -> Sequence[Frame]:
-        region = self.region
-        return frames if region is None else [Frame(region.cut(each.image)) for each in frames]
+    def _cut(self, frame: Frame) -> Frame:
+        return frame if self.region is None else Frame(self.region.cut(frame.image))
 
     def _carry(self, frames: Sequence[Frame]) -> Step:
         """Run the networks on keyframes, and on those between that the flow cannot reach."""
-        detection, thresholds, passes = self.detection, self.pose.model.predict_thresholds, []
+        detection = self.detection
+        thresholds = self.pose.model.predict_thresholds
+        passes = []
         if not detection.is_top_down:
             pairs = zip(frames, detection.detect(frames, self.zoom))
             frames = [crop for pair in pairs for crop in detection.crop(*pair)]
@@ -181,7 +163,7 @@ class Chain:
             if not indices:
                 return []
             chosen, around = [frames[t] for t in indices], [ends.get(t) for t in indices]
-            step = self._look_at_keyframes(chosen, around, mirror)
+            step = self.locator.find_in_keyframes(self, chosen, around, mirror)
             passes.append(step.first_pass)
             return list(zip(step.estimates, step.detections))
 
@@ -203,108 +185,3 @@ class Chain:
         ):
             estimates = Follower(detection, self.pose, self.zoom).complete(frames, estimates)
         return Step(estimates, [each for _, each in seen], first_pass)
-
-    def _look_at_keyframes(
-        self, frames: Sequence[Frame], ends: Sequence[Sequence[Estimates] | None], mirror: bool
-    ) -> Step:
-        """Return the instances of keyframes; ``ends`` has those of the two around each, if any."""
-        detections = self.detection.detect(frames, self.zoom)
-        if self.detection.is_top_down:  # whatever the keyframes around a frame lack is not tried
-            detections = [near_poses(*pair) for pair in zip(detections, ends)]
-        return self._look_again(frames, self._estimate(frames, detections, mirror))
-
-    def _look_again(self, frames: Sequence[Frame], step: Step) -> Step:
-        """Return a step in which the frames without a clear instance have had a second look."""
-        has_fallback = self.pose.model.predict_thresholds.fallback_score_ratio
-        for t, (frame, found) in enumerate(zip(frames, step.estimates)):
-            if self.zoom_each:
-                found = self._find_at_own_zoom(frame, found)
-            if self.detection.is_top_down and has_fallback:
-                found = self._find_in_wider_view(frame, found, step.detections[t])
-            step.estimates[t] = found
-        return step
-
-    def _find_at_own_zoom(self, frame: Frame, found: Estimates) -> Estimates:
-        """Return a frame's instances at another zoom, if only that one shows them clearly."""
-        detection = self.detection
-        assert isinstance(detection, TopDown)
-        expected, ratio = detection.min_mean_score, detection.thresholds.own_zoom_score_ratio
-        if score_estimates(detection, found) >= ratio * expected:
-            return found
-        # Many photographs are unclear for other reasons, so the zooms are compared by quick passes.
-        if (zoom := choose_zoom(detection, self.pose.quick(), [frame])) == self.zoom:
-            return found
-        [other] = self._estimate([frame], detection.detect([frame], zoom)).estimates
-        return other if score_estimates(detection, other) >= expected else found
-
-    def _find_in_wider_view(self, frame: Frame, found: Estimates, seen: Detections) -> Estimates:
-        """Return a frame's instances; if none is clear, one that the pose network finds alone."""
-        detection = self.detection
-        assert isinstance(detection, TopDown)
-        limits, crop_sides = detection.thresholds, detection.detector.crop_sides
-        if (found.scores >= limits.min_presence).any() or crop_sides is None:
-            return found
-        size, side = np.array(frame.image.shape[1::-1]), self.zoom * crop_sides[1]
-        if size.max() <= MAX_WHOLE_VIEW * side:
-            center, wider = (size - 1) / 2, max(size.max(), side)
-        elif len(seen):
-            center, wider = seen.centers[0], WIDER_VIEW * side
-        else:
-            return found
-        score, views = np.array([max(limits.min_presence, limits.min_instance_score)], "f"), []
-        for each in (wider, side):  # the first view tells where to put the second
-            crop = Detections(center[None], np.array([each]), score)
-            peaks, _ = self.pose.estimate(detection.crop(frame, crop))
-            views.append(view := Estimates.of_frame(score, crop.sides, peaks))
-            center = (view.xy[0].min(axis=0) + view.xy[0].max(axis=0)) / 2
-        best = max(views, key=lambda view: float(view.keypoint_scores.mean()))
-        needed = limits.fallback_score_ratio * detection.min_mean_score
-        return best if best.keypoint_scores.mean() >= needed else found
-
-    def _find(self, frames: Sequence[Frame]) -> Step:
-        if self.follows and isinstance(self.detection, TopDown):
-            follower = Follower(self.detection, self.pose, self.zoom, guides_always=not self.pairs)
-            return Step(follower.run(frames), follower.detections, follower.first_pass)
-        if not self.use_keyframes or len({frame.image.shape for frame in frames}) > 1:
-            return self._estimate(frames, self.detection.detect(frames, self.zoom))
-        thresholds = self.pose.model.predict_thresholds
-        detections, is_keyframe = detect_in_keyframes(
-            lambda t: self.detection.detect([frames[t]], self.zoom)[0], len(frames), thresholds
-        )
-        step = self._estimate(frames, detections)
-        scores = np.array([each.keypoint_scores.mean(axis=1).sum() for each in step.estimates])
-        if len(missed := find_missed_frames(scores, is_keyframe, thresholds.keyframe_score_ratio)):
-            again = [frames[t] for t in missed]
-            redone = self._estimate(again, self.detection.detect(again, self.zoom))
-            for t, found in zip(missed, redone.estimates):
-                step.estimates[t] = found
-        return step
-
-    def _estimate(
-        self, frames: Sequence[Frame], detections: list[Detections], mirror: bool = False
-    ) -> Step:
-        """Crop the detections of each frame, and find their poses in batches."""
-        listed = [self.detection.shortlist(found) for found in detections]
-        pairs = zip(frames, listed, strict=True)
-        crops = (crop for frame, found in pairs for crop in self.detection.crop(frame, found))
-        batches, first_pass = [np.empty((0, *self.pose.shape), np.float32)], None
-        estimate = self.pose.estimate_mirrored if mirror else self.pose.estimate
-        while batch := list(islice(crops, self.pose.batch_size)):
-            peaks, forward_pass = estimate(batch)
-            batches.append(peaks)
-            first_pass = first_pass or forward_pass
-        starts = np.cumsum([len(found) for found in listed])[:-1]
-        estimates = [
-            self.detection.select(Estimates.of_frame(found.scores, found.sides, frame_peaks))
-            for found, frame_peaks in zip(listed, np.split(np.concatenate(batches), starts))
-        ]
-        return Step(estimates, detections, first_pass)
-
-
-def join_steps(steps: Sequence[Step]) -> Step:
-    """Return consecutive steps as one."""
-    return Step(
-        [found for step in steps for found in step.estimates],
-        [found for step in steps for found in step.detections],
-        next((step.first_pass for step in steps if step.first_pass is not None), None),
-    )

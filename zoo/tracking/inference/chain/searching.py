@@ -1,4 +1,4 @@
-"""The chain of a model whose locator is a search, which looks at squares until a pose is clear."""
+"""The locator that tries crop boxes until the network finds a confident pose in one."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -12,8 +12,9 @@ from registry.instances import Detections
 from registry.type_aliases import Array
 from zoo.tracking.finders.pose_search import CropBox, PoseSearch
 from zoo.tracking.inference.chain.estimates import Estimates
-from zoo.tracking.inference.chain.loop import Chain, Step, join_steps
+from zoo.tracking.inference.chain.locating import Locator
 from zoo.tracking.inference.chain.pose import ForwardPass
+from zoo.tracking.inference.chain.stages import Stages, Step, join_steps
 
 
 class MiddleSquare(nn.Module):
@@ -31,56 +32,59 @@ class MiddleSquare(nn.Module):
 
 
 @dataclass(frozen=True, kw_only=True)
-class SearchChain(Chain):
-    """A chain that searches each frame by itself. An instance's score is its pose confidence.
+class SearchLocator(Locator):
+    """Searches each frame by itself. An instance's score is its pose confidence.
 
     Attributes:
-        search: decides where to look, and who is there.
-        is_ordered: whether the frames follow each other, so that a single subject is first looked
-            for where it was.
-        last: holds that place from one step to the next; see `remembering`.
+        search: proposes the crop boxes, and decides which of them show a subject.
+        is_ordered: whether the frames are consecutive, so that a single subject is first looked
+            for in its previous box.
+        last: holds that box from one call to the next. With None, each call begins anew, so that
+            several threads may call it.
     """
 
     search: PoseSearch
     is_ordered: bool = False
     last: list[CropBox] | None = None
 
-    def remembering(self) -> SearchChain:
-        """Return a chain whose steps go on from each other, and so must be taken in order."""
+    ranks_instances = True
+
+    def start_online(self) -> SearchLocator:
         return replace(self, is_ordered=True, last=[])
 
-    def _find(self, frames: Sequence[Frame]) -> Step:
+    def find(self, stages: Stages, frames: Sequence[Frame]) -> Step:
         last = [] if self.last is None else self.last
-        return join_steps([self._search_frame(frame, last) for frame in frames])
+        return join_steps([self._search_frame(stages, frame, last) for frame in frames])
 
-    def _look_at_keyframes(
-        self, frames: Sequence[Frame], ends: Sequence[Sequence[Estimates] | None], mirror: bool
+    def find_in_keyframes(
+        self,
+        stages: Stages,
+        frames: Sequence[Frame],
+        ends: Sequence[Sequence[Estimates] | None],
+        mirror: bool,
     ) -> Step:
-        return self._find(frames)
+        return self.find(stages, frames)
 
-    def _look_again(self, frames: Sequence[Frame], step: Step) -> Step:
-        return step
-
-    def _search_frame(self, frame: Frame, last: list[CropBox]) -> Step:
+    def _search_frame(self, stages: Stages, frame: Frame, last: list[CropBox]) -> Step:
         passes = list[tuple[CropBox, ForwardPass]]()
 
-        def look(square: CropBox) -> Array:
-            [crop] = self.detection.crop(frame, _to_detections([square], [1.0]))
-            peaks, forward_pass = self.pose.estimate([crop])
-            passes.append((square, forward_pass))
+        def look(box: CropBox) -> Array:
+            [crop] = stages.detection.crop(frame, _to_detections([box], [1.0]))
+            peaks, forward_pass = stages.pose.estimate([crop])
+            passes.append((box, forward_pass))
             return np.asarray(peaks[0])
 
-        count = self.detection.num_individuals
+        count = stages.detection.num_individuals
         near = last[0] if last and self.is_ordered and count == 1 else None
         found = self.search.find(expand_gray(frame.image), look, count, near)
         last[:] = [each.box for each in found[:1]]
-        squares = _to_detections([each.box for each in found], [each.confidence for each in found])
-        peaks = np.array([each.peaks for each in found], np.float32).reshape(-1, *self.pose.shape)
-        estimates = Estimates.of_frame(squares.scores, squares.sides, peaks)
-        of_main = (each for square, each in passes if last and square is last[0])
-        return Step([estimates], [squares], next(of_main, None))
+        boxes = _to_detections([each.box for each in found], [each.confidence for each in found])
+        peaks = np.array([each.peaks for each in found], np.float32).reshape(-1, *stages.pose.shape)
+        estimates = Estimates.of_frame(boxes.scores, boxes.sides, peaks)
+        of_main = (each for box, each in passes if last and box is last[0])
+        return Step([estimates], [boxes], next(of_main, None))
 
 
-def _to_detections(squares: Sequence[CropBox], scores: Sequence[float]) -> Detections:
-    centers = np.reshape([each.center for each in squares], (-1, 2))
-    return Detections(centers, np.array([each.side for each in squares]), np.array(scores))
+def _to_detections(boxes: Sequence[CropBox], scores: Sequence[float]) -> Detections:
+    centers = np.reshape([each.center for each in boxes], (-1, 2))
+    return Detections(centers, np.array([each.side for each in boxes]), np.array(scores))

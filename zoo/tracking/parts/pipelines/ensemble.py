@@ -67,6 +67,7 @@ class Ensemble(Detector):
     Source: none
     """
 
+    needs_calibration = True  # a recipe fits ``calibration`` to its labelled crops
     connect_parts = None  # its encoders are not plainly called on the image
     decode_over_time = True
     predict_options = frozenset({"guides", "quick", "tta_skip_confidence"})

@@ -18,6 +18,7 @@ from components.ops.image.rescale import interpolate
 from components.ops.stats.calibration import UNCALIBRATED, calibrated_logits, mass_around
 from components.rendering.select_limbs import select_limbs
 from components.wiring.connections import connect_detector
+from registry.card_text import CardText
 from registry.composition.wiring import Wiring
 from registry.contract import Batch, Landmarks, Outputs, as_encoding, need, nested
 from registry.data.loader import RunCache
@@ -97,6 +98,20 @@ class Student(BasePipeline):
     main_group = "student"
     critic_parts = ()
     mirrors = True
+    follows_mask = True
+    exported_extras = ("mask", "presence")
+    card = CardText(
+        summary=(
+            "finds the subject that it was taught in whole frames, and gives its points and its "
+            "mask. It needs no other network, and says where it does not see that subject"
+        ),
+        commands=("predict {} clip.mp4 --out results",),
+        cropped_subject="the subject",
+        limit=(
+            "It knows only the subject and the views that it was taught, and follows one subject "
+            "at a time. It may take a lookalike for it. Frames without its subject get no points."
+        ),
+    )
     connect_parts = staticmethod(_connect_parts)
 
     adjacency: Tensor
@@ -226,6 +241,11 @@ class Student(BasePipeline):
         if shares := [each.share for each in examples if each.share]:
             self.smallest_window.fill_(scale * np.percentile(shares, SMALL_PERCENTILE))
         return super().prepare(dataset, cache)
+
+    def prepare_export(self) -> dict[str, Any]:
+        """Stop looking in the mirror, which a graph cannot decide; return the window's scales."""
+        self.mirrors = False
+        return {"window_scale": float(self.window_scale), "area_scale": float(self.area_scale)}
 
     def limbs(self) -> list[tuple[int, int]]:
         """Return the limbs of the skeleton."""

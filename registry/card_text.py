@@ -1,0 +1,25 @@
+"""What a pipeline says about itself on the cards of its models."""
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CardText:
+    """The passages of a model card that depend on the pipeline; an empty one has a default.
+
+    Attributes:
+        summary: completes the sentence "This model ...", without a full stop.
+        commands: lines that follow ``keypoint-zoo``, with ``{}`` in place of the model's name.
+        cropped_subject: what ``predict`` takes a crop of, such as "one head".
+        example: Python code that uses ``model``. ``{count}`` is its number of landmarks, and
+            ``{frames}`` that of the frames which it needs.
+        imports: those of the example, if they are others than NumPy and ``zoo``.
+        limit: sentences on what it cannot do, in place of those on the shape of its input.
+    """
+
+    summary: str = ""
+    commands: tuple[str, ...] = ()
+    cropped_subject: str = ""
+    example: str = ""
+    imports: str = ""
+    limit: str = ""
