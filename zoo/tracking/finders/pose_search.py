@@ -280,7 +280,7 @@ class UsualPoseSearch(PoseSearch):
             yield [Proposal(CropBox(center, side), self.min_confidence, True)]
 
     def _fit_box(self, detection: PoseDetection) -> CropBox:
-        """Return the shift and scale from the usual places to the points, by least boxes."""
+        """Return the shift and scale from the usual places to the points, by least squares."""
         xy, weights = detection.peaks[:, 0, :2], self.weights * detection.peaks[:, 0, 2]
         middle, usual_middle = (np.average(each, 0, weights) for each in (xy, self.usual_xy))
         usual = self.usual_xy - usual_middle

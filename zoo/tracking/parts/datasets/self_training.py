@@ -23,6 +23,7 @@ class SelfTraining(MapStyleDataset):
             that of ``pipelines/frozen_features`` does. Any labels that they have are dropped.
 
     Attributes:
+        labelled_dataset: the argument ``labelled``.
         num_labelled: the number of items with true labels.
         needs_teacher: whether the other items have no labels yet.
 
@@ -44,6 +45,7 @@ class SelfTraining(MapStyleDataset):
         if not self.needs_teacher and tuple(labelled.keypoint_names) != tuple(other.keypoint_names):
             raise ValueError("labelled and pseudo_labelled must have the same keypoints.")
         self._datasets = labelled, other
+        self.labelled_dataset = labelled
         self.num_labelled = len(labelled)
         self.source_files = [*labelled.source_files, *other.source_files]
         self.keypoint_names = labelled.keypoint_names
@@ -52,7 +54,7 @@ class SelfTraining(MapStyleDataset):
 
     def describe_framing(self) -> Framing:
         """Return how the labelled frames are made, which a trained model records."""
-        return describe_dataset(self._datasets[0])
+        return describe_dataset(self.labelled_dataset)
 
     def __len__(self) -> int:
         return sum(map(len, self._datasets))
