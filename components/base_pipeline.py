@@ -52,7 +52,7 @@ def read_landmarks(bottleneck: Any, encoding: Encoding | Tensor) -> Landmarks:
 
 
 def predict_with_grad(pipeline: Any, images: Tensor) -> Outputs:
-    """Return what any pipeline's ``predict`` does, without the ``torch.no_grad`` around it.
+    """Return a pipeline's ``predict(images)``, bypassing its ``torch.no_grad`` decorator.
 
     Shapes:
         (B, 3, H, W) in [0, 1] -> Outputs with landmarks
@@ -61,17 +61,17 @@ def predict_with_grad(pipeline: Any, images: Tensor) -> Outputs:
         return cast(Outputs, pipeline.predict(images))
     cls = getattr(pipeline, "pipeline_class", type(pipeline))
     predict = cls.predict
-    # Calling predict itself keeps all that it adds to find_landmarks, also in a user's subclass.
+    # Unwrap predict rather than call find_landmarks, to keep any steps that a subclass adds.
     if predict.__code__ == _NO_GRAD_CODE:
         predict = predict.__wrapped__
     return cast(Outputs, predict(pipeline, images))
 
 
 def split_clip(batch: Batch, context: int) -> tuple[Tensor, int]:
-    """Return the first frames (B, context, 3, H, W) of a batch of clips, and how many follow.
+    """Return the context frames (B, context, 3, H, W) of clips, and the number of later frames.
 
     Raises:
-        ValueError: none follows.
+        ValueError: the clips have no frames after the context.
     """
     clip = need(batch, "frames", "a dataset of clips (data.test)")
     if clip.shape[1] <= context:
@@ -83,24 +83,25 @@ def split_clip(batch: Batch, context: int) -> tuple[Tensor, int]:
 
 
 def _last_steps(series: Tensor | None, steps: int) -> Any:
-    """Return the end (B, steps, ...) of a series (B, T, ...); None if it is shorter."""
+    """Return the last steps (B, steps, ...) of a series (B, T, ...), or None if T < steps."""
     return None if series is None or series.shape[1] < steps else series[:, -steps:]
 
 
 class BasePipeline(nn.Module):
-    """A pipeline of which only the constructor and ``forward`` remain to be written.
+    """Base class of pipelines; a subclass only needs a constructor and ``forward``.
 
     ``forward`` maps a ``Batch`` to the ``Outputs`` that the losses read. Landmarks are found by the
     parts ``encoder`` and ``bottleneck``, unless you override :meth:`find_landmarks`. Scores,
-    panels, parameter groups, packages and the export follow from these two methods. With neither,
-    ``predict`` finds no landmarks, as befits a generator.
+    panels, parameter groups, packages and the export are derived from ``forward`` and
+    :meth:`find_landmarks`. A pipeline with neither these parts nor the override, such as a
+    generator, predicts no landmarks.
 
     Attributes:
-        fills, infers: the fields of Outputs that ``forward`` and ``infer`` fill. Unless you set
-            them, the trial step finds them out.
+        fills, infers: the fields of Outputs that ``forward`` and ``infer`` fill. By default, they
+            are determined by a trial training step.
         frozen_parts: names of parts that are never trained, and stay in evaluation mode.
         critic_parts: names of parts that each form a parameter group; None for all critics.
-        main_group: the name of the parameter group of everything else.
+        main_group: the name of the parameter group that holds all other trained parameters.
     """
 
     fills: frozenset[str] = UNDECLARED
@@ -181,11 +182,11 @@ class BasePipeline(nn.Module):
 
     @torch.no_grad()
     def infer(self, batch: Batch) -> Outputs:
-        """Return what metrics and panels read.
+        """Run inference on a batch, and return the outputs for metrics and panels.
 
-        The landmarks are those of ``predict``. For a clip, the frames are the ``forecast`` of all
-        but its first ``frames``. Other fields come from ``forward``, if that can do without the
-        training's data and parts. If it gives no render, the ``renderer`` does.
+        The landmarks come from ``predict``. For a clip, ``forecast`` predicts all frames after the
+        first ``self.frames``. Other fields come from ``forward``, provided that it runs without
+        training-only data and parts. If ``forward`` returns no render, ``renderer`` supplies one.
 
         Shapes:
             Batch with driving (B, 3, H, W), or with frames (B, T, 3, H, W) -> Outputs
@@ -216,19 +217,20 @@ class BasePipeline(nn.Module):
         outputs = Outputs()
         with suppress(Exception):  # forward may take only clips as long as those of the training
             outputs = self._try_forward(batch) or outputs
-        # it has seen the whole clip, so neither its frames nor its samples are forecasts
+        # forward has seen the whole clip, so its frames and samples are not forecasts
         extra = {name: value for name, value in outputs.extra.items() if name != "samples"}
         series = {name: _last_steps(getattr(outputs, name), steps) for name in STATE_FIELDS}
         return replace(outputs, frames=forecast(*inputs), extra=extra, **series)
 
     def _try_forward(self, batch: Batch) -> Outputs | None:
-        """Return the outputs of ``forward``; None if it needs what only training has."""
-        if is_exporting():  # an error would spoil the trace, so the last plain call decides
+        """Return the outputs of ``forward``, or None if it needs training-only data or parts."""
+        # an error would break the trace, so reuse the outcome of the last eager call
+        if is_exporting():
             return self(batch) if self._forward_has_run else None
         self._forward_has_run = False
         try:
             outputs: Outputs = self(batch)
-        except MissingFieldError, KeyError:  # the latter for an entry of extra
+        except MissingFieldError, KeyError:  # KeyError for a missing entry of extra
             return None
         except Exception as error:
             uses_empty_field = "NoneType" in str(error)
@@ -260,10 +262,10 @@ class BasePipeline(nn.Module):
         )
 
     def prepare(self, dataset: Any, cache: RunCache) -> Any:
-        """Return the dataset to train on, after fitting a head on pretrained features to it.
+        """Fit the parts that learn from the prior or the images, and return the training set.
 
         Raises:
-            ConfigError: its images show no object.
+            ConfigError: the dataset's images show no object.
         """
         if any(hasattr(part, "learn_prior_poses") for part in self.modules()):
             fit_to_prior(self, cache)
@@ -287,10 +289,10 @@ class BasePipeline(nn.Module):
 
 
 class RenderingPipeline(RenderingMixin, BasePipeline):
-    """A :class:`BasePipeline` that also draws, once it has the method ``renderer(source)``.
+    """A :class:`BasePipeline` that also renders; a subclass defines ``renderer(source)``.
 
-    That method returns a function from Landmarks to Outputs with a ``render``; see
-    :class:`registry.protocols.Renders`. The commands and methods that draw follow from it.
+    ``renderer`` returns a function from Landmarks to Outputs with a ``render``; see
+    :class:`registry.protocols.Renders`. All rendering commands and methods are built on it.
     """
 
     def reconstruct(self, source: Tensor, driving: Tensor) -> Tensor:
