@@ -23,13 +23,13 @@ def _count_maps(sizes: Sizes) -> tuple[int, ...]:
 
 @BOTTLENECKS.register_module("bottlenecks/affine")
 class Affine(nn.Module):
-    """Softmax of the logits, then the means of the coordinates and of the matrices under it.
+    """Spatial softmax, then the expected position and affine matrix under each heatmap.
 
     Args:
         num_landmarks: K.
         temperature: softmax temperature.
         grid: coordinate convention of the map; ``corners`` in the official code.
-        readout: another bottleneck, which then gives the positions from the K logits.
+        readout: optional bottleneck that computes the positions from the K logit maps instead.
 
     Shapes:
         (B, 5 K, h, w) or (B, K + 4, h, w), K logits then one matrix per landmark or one for all
@@ -52,7 +52,9 @@ class Affine(nn.Module):
     ) -> None:
         super().__init__()
         self.readout = readout
-        self.num_landmarks, self.temperature, self.grid = num_landmarks, temperature, grid
+        self.num_landmarks = num_landmarks
+        self.temperature = temperature
+        self.grid = grid
 
     def forward(self, maps: Tensor) -> Landmarks:
         logits, matrix_maps = maps[:, : self.num_landmarks], maps[:, self.num_landmarks :]

@@ -14,7 +14,7 @@ from registry.testing.example_inputs import Example
 
 @BOTTLENECKS.register_module("bottlenecks/channel_softmax")
 class ChannelSoftmax(nn.Module):
-    """Softmax over the channels, the last of which is the background; then each map's moments.
+    """Softmax over the channels (background last), then the moments of each landmark's heatmap.
 
     Args:
         num_landmarks: K.
@@ -22,8 +22,8 @@ class ChannelSoftmax(nn.Module):
     Shapes:
         maps (B, K + 1, h, w) of logits -> Landmarks with xy, cov, score and prob (B, K, h, w)
     Range:
-        covariances are round in pixels, with a standard deviation that is the mean of those along x
-        and y; scores in (0, 1]: how concentrated a map is; not calibrated
+        covariances are isotropic in pixels, with a standard deviation that is the mean of those
+        along x and y; scores in (0, 1]: how concentrated a map is; not calibrated
     Source: zhang sec 3
     Differs: maps are normalised in log space; the official code adds 1e-6 to the
         sums, and loses landmarks that cover almost no area

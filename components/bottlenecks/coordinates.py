@@ -11,7 +11,7 @@ from registry.testing.example_inputs import Example
 
 @BOTTLENECKS.register_module("bottlenecks/coordinates")
 class Coordinates(nn.Module):
-    """Mean over the map, linear layer, sigmoid stretched to the image.
+    """Global average pooling, a linear layer, and a sigmoid rescaled to [-1, 1].
 
     Args:
         num_landmarks: K; 50 in TPSM, ten sets of five.

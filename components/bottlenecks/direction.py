@@ -12,7 +12,7 @@ from registry.testing.example_inputs import Example
 
 @BOTTLENECKS.register_module("bottlenecks/direction")
 class Direction(nn.Module):
-    """Mean over the map, normalised to unit length; each pair of values is a point.
+    """Global average pooling, then L2 normalisation; each pair of values is a point.
 
     Unlike coordinates from a sigmoid, the values cannot all saturate.
 

@@ -23,14 +23,14 @@ class Gaussian(nn.Module):
     """Softmax, then mean and covariance.
 
     Args:
-        covariance: ``fitted`` to the map, ``fixed`` at ``variance``, or ``circular``: the fitted
-            one's mean variance in every direction.
+        covariance: ``fitted`` uses the heatmap's covariance; ``fixed`` an isotropic one of
+            ``variance``; ``circular`` an isotropic one with the heatmap's mean variance.
         variance: variance of the fixed covariance; 0.008 in the official BBC configuration.
         temperature: softmax temperature.
         grid: coordinate convention of the map; ``left_edge`` in the official code.
-        score: ``spread`` is how concentrated the map (not its Gaussian) is. ``mass`` is its
-            probability around the landmark, which is low if that lies between two peaks.
-        readout: another bottleneck, which then gives the positions; all else is derived here.
+        score: ``spread`` measures how concentrated the heatmap (not its Gaussian) is. ``mass`` is
+            the probability mass around the landmark, which is low between two peaks.
+        readout: optional bottleneck that computes the positions instead; other fields are kept.
 
     Shapes:
         maps (B, K, h, w) of logits -> Landmarks with xy, cov, score and prob (B, K, h, w)
@@ -57,8 +57,10 @@ class Gaussian(nn.Module):
     ) -> None:
         super().__init__()
         self.readout = readout
-        self.covariance, self.variance = covariance, variance
-        self.temperature, self.grid = temperature, grid
+        self.covariance = covariance
+        self.variance = variance
+        self.temperature = temperature
+        self.grid = grid
         self._scores_mass = score == "mass"
 
     def forward(self, maps: Tensor) -> Landmarks:

@@ -20,9 +20,9 @@ from registry.roles import BOTTLENECKS
 class KeypointRCNN(nn.Module):
     """Detect the keypoints of the most confident person; for metrics/keypoint_distance.
 
-    It takes images, not maps. A point whose heatmap is nowhere above 0, and all points of an image
-    without a person, have the score 0. The papers used OpenPose and the detector of face
-    alignment, so numbers differ from theirs.
+    The input is an image, not heatmaps. A keypoint has the score 0 if its heatmap has no positive
+    value or no person is detected. The papers used OpenPose and the face-alignment detector, so
+    results differ from the published ones.
 
     Args:
         weights: ``torchvision`` downloads its weights (COCO, 237 MB) at first use; a file path
@@ -41,7 +41,7 @@ class KeypointRCNN(nn.Module):
     def __init__(self, *, weights: str = "torchvision", input_size: int = 512) -> None:
         super().__init__()
         pretrained = KeypointRCNN_ResNet50_FPN_Weights.DEFAULT if weights == "torchvision" else None
-        if pretrained is not None:  # fills the cache: the download of the builder has no timeout
+        if pretrained is not None:  # pre-download: torchvision's own download has no timeout
             torchvision_state_dict(pretrained, "Keypoint R-CNN")
         self.detector: Any = keypointrcnn_resnet50_fpn(
             weights=pretrained, weights_backbone=None, min_size=input_size, max_size=2 * input_size,

@@ -1,4 +1,4 @@
-"""Monkey-Net's bottleneck: each map becomes the Gaussian with its moments, never too thin."""
+"""Monkey-Net's bottleneck: a Gaussian fitted to each heatmap, with a minimum eigenvalue."""
 
 from torch import Tensor, nn
 
@@ -14,7 +14,7 @@ PROB_EPS = 1e-7  # added to every cell of a map, so its sum is not exactly 1
 
 @BOTTLENECKS.register_module("bottlenecks/monkeynet")
 class MonkeyNet(nn.Module):
-    """Softmax, then mean and covariance; a too thin covariance is scaled up as a whole.
+    """Softmax, then mean and covariance, scaled up uniformly to reach ``min_eigenvalue``.
 
     Args:
         temperature: softmax temperature.
@@ -37,7 +37,9 @@ class MonkeyNet(nn.Module):
         self, *, temperature: float = 0.1, min_eigenvalue: float = 0.001, grid: Grid = "half_pixel"
     ) -> None:
         super().__init__()
-        self.temperature, self.min_eigenvalue, self.grid = temperature, min_eigenvalue, grid
+        self.temperature = temperature
+        self.min_eigenvalue = min_eigenvalue
+        self.grid = grid
 
     def forward(self, maps: Tensor) -> Landmarks:
         prob = spatial_softmax(maps, self.temperature)

@@ -1,4 +1,4 @@
-"""Landmarks that are sought where the poses of a prior have their keypoints."""
+"""A bottleneck that biases each landmark towards its keypoint's position in a pose prior."""
 
 from dataclasses import replace
 
@@ -11,25 +11,25 @@ from registry.contract import Landmarks
 from registry.ports import HEATMAPS, Ports
 from registry.roles import BOTTLENECKS
 
-MIN_DEVIATION = 0.05  # of a keypoint in the prior, whose poses may be aligned at it
+MIN_DEVIATION = 0.05  # minimum std of a keypoint; the prior's poses may be aligned on one
 
-MODE_NOISE = 0.03  # of a landmark; a mode that varies less than this is mostly noise
+MODE_NOISE = 0.03  # std of landmark noise; principal components that vary less are mostly noise
 
 
 @BOTTLENECKS.register_module("bottlenecks/near_prior")
 class NearPrior(Gaussian):
     """``bottlenecks/gaussian``, on maps multiplied by a wide Gaussian around each keypoint.
 
-    Pretrained features hardly tell a left wrist from a right one, but their usual places do. The
-    pipeline takes these from ``data.prior`` before the first step. Without a prior, all places
-    count the same.
+    Pretrained features barely distinguish a left wrist from a right one, but their typical
+    positions do. The pipeline estimates these positions from ``data.prior`` before the first step.
+    Without a prior, all positions are weighted equally.
 
     Args:
         num_landmarks: K.
-        spread: the width of that Gaussian, in standard deviations of the keypoint in the prior.
-        modes: above 0, the landmarks are replaced by the nearest pose that so many principal
-            components of the prior can form, at any place, size and angle. Neighbours on an
-            outline then stay in line, as KeypointGAN's regressor keeps them. Images must be square.
+        spread: standard deviation of the Gaussian, as a multiple of the keypoint's in the prior.
+        modes: if positive, the landmarks are projected onto this many principal components of the
+            prior, at any translation, scale and rotation. Neighbours on a contour then stay
+            aligned, as with KeypointGAN's regressor. Images must be square.
 
     Shapes:
         maps (B, K, h, w) of logits -> Landmarks with xy, cov, score and prob (B, K, h, w)
@@ -49,7 +49,8 @@ class NearPrior(Gaussian):
             raise ValueError(f"spread={spread} must be above 0.")
         if not 0 <= modes < num_landmarks:
             raise ValueError(f"modes={modes} must be from 0 to {num_landmarks - 1}.")
-        self.spread, self.modes = spread, modes
+        self.spread = spread
+        self.modes = modes
         self.register_buffer("centres", torch.zeros(num_landmarks, 2))
         self.register_buffer("inverse_widths", torch.zeros(num_landmarks, 2))
         if modes:
@@ -75,7 +76,7 @@ class NearPrior(Gaussian):
         return replace(landmarks, xy=xy.view_as(landmarks.xy))
 
     def learn_prior_poses(self, poses: Tensor) -> None:
-        """Take the mean, the standard deviation and the modes of the prior's poses (N, K, 2)."""
+        """Store the mean, standard deviation and principal components of prior poses (N, K, 2)."""
         deviation = poses.std(dim=0, correction=0).clamp_min(MIN_DEVIATION)
         self.centres.copy_(poses.mean(dim=0))
         self.inverse_widths.copy_(1 / (self.spread * deviation))
@@ -84,10 +85,10 @@ class NearPrior(Gaussian):
 
 
 def _project_on_modes(poses: Tensor, count: int) -> Tensor:
-    """Return the projection (2 K, 2 K) on the shifts and the modes of poses (N, K, 2).
+    """Return the projection (2 K, 2 K) onto translations and the PCA modes of poses (N, K, 2).
 
-    As complex numbers, a mode's multiples include its rotations, so no pose has to be aligned.
-    Each is damped as by a Wiener filter.
+    Points are treated as complex numbers, so the multiples of a mode include its rotations, and the
+    poses need no alignment. Each mode is damped as by a Wiener filter.
     """
     points = torch.view_as_complex(poses.double().contiguous())
     _, values, modes = torch.linalg.svd(points - points.mean(dim=1, keepdim=True), False)

@@ -17,7 +17,7 @@ class Peak(nn.Module):
     Where a map has two peaks, such as both ears, the global mean would lie between them.
 
     Args:
-        radius: radius of that window; the image is 2 wide.
+        radius: radius of the window, in normalized coordinates.
 
     Shapes:
         maps (B, K, h, w) of logits -> Landmarks with xy, score and prob (B, K, h, w)

@@ -18,8 +18,8 @@ class References(nn.Module):
     Args:
         num_landmarks: K; 50 for each annotated keypoint in DVE.
         in_channels: C, dimension of a descriptor.
-        scale: norm to which descriptors are scaled; None leaves them as they are. The official
-            code has 20 for its hourglass, and None for its small network.
+        scale: L2 norm to which descriptors are scaled; None disables the normalisation. The
+            official code has 20 for its hourglass, and None for its small network.
 
     Shapes:
         maps (B, C, h, w) -> Landmarks with xy (B, K, 2), prob (B, K, h, w),

@@ -13,9 +13,10 @@ from registry.contract import Landmarks
 from registry.ports import Port, Ports, Sizes
 from registry.roles import BOTTLENECKS
 
-FIRST_LOGIT = -2.0  # of the foreground, where all maps are 0
-FAINT = 0.05  # a lower probability counts as 0, or the whole background would widen the ellipses
-PIXEL_VARIANCE = 0.15  # in squared pixels of the maps; no ellipse is thinner
+FIRST_LOGIT = -2.0  # foreground logit when all input maps are 0
+# lower foreground probabilities count as 0, or the background would widen the ellipses
+FAINT = 0.05
+PIXEL_VARIANCE = 0.15  # added to each variance, in squared heatmap pixels; sets the minimum width
 MIN_SCORE = 1e-6
 
 
@@ -27,13 +28,13 @@ def _count_maps(sizes: Sizes) -> tuple[int]:
 class Regions(nn.Module):
     """Assign each pixel to a landmark or to the background, and take the moments of each region.
 
-    Unlike a softmax over the image, this lets a landmark be absent, as when the subject has half
-    entered. Its score is then near 0. Otherwise the score rises with the share of the ellipse that
+    Unlike with a spatial softmax, a landmark can be absent, as when the subject is partly out of
+    frame; its score is then near 0. Otherwise the score rises with the fraction of the ellipse that
     the region fills, to about 0.9.
 
     Args:
-        shadow: the encoder has one map more, which marks the subject's shadow. That belongs to no
-            landmark, but moves with the body.
+        shadow: if True, the encoder outputs one extra map for the subject's shadow. The shadow
+            belongs to no landmark, but moves with the body.
 
     Shapes:
         maps (B, K, h, w) of logits -> Landmarks with xy, cov, score and prob (B, K, h, w), and in
@@ -50,7 +51,8 @@ class Regions(nn.Module):
         self.shadow = shadow
 
     def forward(self, maps: Tensor) -> Landmarks:
-        maps, extra = at_least_float32(maps).contiguous(), {}
+        maps = at_least_float32(maps).contiguous()
+        extra = {}
         if self.shadow:
             maps, extra[SHADOW_LOGIT] = maps[:, :-1], maps[:, -1:] + 2 * FIRST_LOGIT
         total = maps.logsumexp(dim=1, keepdim=True)

@@ -24,7 +24,7 @@ class SkeletonRegressor(nn.Module):
         grid: coordinate convention of the map; ``corners`` in the official code.
         softmax: how a map becomes a distribution: one softmax per axis of the mean over the other
             (``separable``, official code) or one over the whole map (``spatial``, paper).
-        readout: another bottleneck, which then gives the positions from the encoder's logits.
+        readout: optional bottleneck that computes the positions from the encoder's logits instead.
 
     Shapes:
         maps (B, 1, H, W), a pose image -> Landmarks with xy (B, K, 2) and prob, without score:
@@ -61,7 +61,7 @@ class SkeletonRegressor(nn.Module):
 
     @staticmethod
     def derive_arguments(sizes: Sizes) -> dict[str, Any]:
-        """Let a new encoder read the pose image, and give one map for each landmark."""
+        """Make a replacement encoder read the pose image and output one map per landmark."""
         if not sizes.is_new:
             return {}
         return {"encoder.takes": "pose_image", "encoder.out_channels": sizes.num_landmarks}
