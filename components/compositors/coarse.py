@@ -14,7 +14,7 @@ from registry.ports import Port, Ports
 from registry.roles import COMPOSITORS
 
 GREY = 0.5
-# The mask starts high around the landmarks and low elsewhere. From 1/2, it stays there for long.
+# The mask starts high around the landmarks and low elsewhere; a start at 1/2 is slow to learn.
 MASK_GAIN = 8.0
 MASK_BIAS = -4.0
 

@@ -1,4 +1,4 @@
-"""Alpha-blend the foreground over the source, whose subject is filled in from around it."""
+"""Alpha-blend the foreground over the source, whose subject is inpainted from its surroundings."""
 
 from typing import Literal
 
@@ -20,16 +20,16 @@ MAX_FILL_SIZE = 128  # pixels; the fill is smooth, so more would only cost time
 class Inpaint(nn.Module):
     """x = m x_fg + (1 - m) x_bg, where x_bg is the source without its subject; it has no weights.
 
-    The subject is wherever the source's drawn maps are, so these should cover it. The hole gets the
-    colours around it but no shapes, which suits a plain background, or a subject that uncovers only
-    a strip of it.
+    The hole to inpaint is the area of the source's drawn maps, so these should cover the subject.
+    The hole is filled with the surrounding colours, without structure. This suits a plain
+    background, or a subject that uncovers only a narrow strip of background.
 
     Args:
-        margin: pixels of the drawn maps by which the hole is widened. If it is positive, faint
-            values also count as a hole, so that no outline of the subject stays behind.
-        texture: outside of training, give the hole the grain of the image to its left and right.
-        hole: in ``pipelines/reconstruction``, ``foreground`` removes what the encoder takes for the
-            subject, instead of what the drawn maps cover.
+        margin: dilation of the hole, in pixels of the drawn maps. If positive, faint values also
+            count as part of the hole, so that no outline of the subject remains.
+        texture: in evaluation mode, add the fine texture from the left and right of the hole.
+        hole: the region that ``pipelines/reconstruction`` removes: ``drawn`` for the area of the
+            drawn maps, or ``foreground`` for the encoder's foreground mask.
 
     Shapes:
         foreground (B, 4, H, W), drawn, source (B or 1, 3, H, W), source_drawn (B or 1, C, h, w)
@@ -51,7 +51,9 @@ class Inpaint(nn.Module):
         hole: Literal["drawn", "foreground"] = "drawn",
     ) -> None:
         super().__init__()
-        self.margin, self.texture, self.hole = margin, texture, hole
+        self.margin = margin
+        self.texture = texture
+        self.hole = hole
 
     def forward(
         self, foreground: Tensor, drawn: Tensor, source: Tensor, source_drawn: Tensor

@@ -19,7 +19,7 @@ class Opacity(nn.Module):
 
     Args:
         num_landmarks: K.
-        width: channels of the finest level of that network.
+        width: channels of the finest level of the inpainting network.
         masked: if False, the two layers are added, as in the factorized paper's row without a mask.
             The decoder's opacity is then unused.
 
