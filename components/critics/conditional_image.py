@@ -21,7 +21,7 @@ class ConditionalImage(nn.Module):
     Args:
         width: channels of the first layer; 16 in the paper.
         image_size: side of the images, or (height, width); 128 in the paper.
-        conditional: look at the condition; False omits the second branch.
+        conditional: if False, the condition and its branch are omitted.
         in_channels: 3 for images, 1 for pose images.
 
     Shapes:
@@ -56,7 +56,8 @@ class ConditionalImage(nn.Module):
             *_block(4 * w, 8 * w), *_block(8 * w, 8 * w, 1), pool,
             *_block(8 * w, 16 * w), *_block(16 * w, 16 * w, 1), pool,
         )  # fmt: skip
-        inputs, wide = 16 * w * (2 if conditional else 1), 32 * w
+        inputs = 16 * w * (2 if conditional else 1)
+        wide = 32 * w
         self.joint = nn.Sequential(
             *_block(inputs, wide, 1), *_block(wide, wide), *_block(wide, wide), pool,
             *_block(wide, wide), *_block(wide, wide, 1),
@@ -68,7 +69,7 @@ class ConditionalImage(nn.Module):
 
     @staticmethod
     def derive_arguments(sizes: Sizes) -> dict[str, Any]:
-        """Look at a condition only if there is one."""
+        """Disable ``conditional`` if the pipeline supplies no condition."""
         return {} if "condition" in sizes.inputs else {"conditional": False}
 
     def forward(self, image: Tensor, condition: Tensor | None = None) -> Judgement:

@@ -14,13 +14,13 @@ LEAKY_SLOPE = 0.2
 
 @CRITICS.register_module("critics/coordinates")
 class Coordinates(nn.Module):
-    """An MLP on a pose's deviation from the prior's mean pose, wherever in the image it lies.
+    """An MLP on a pose's deviation from the prior's mean pose, invariant to translation.
 
     Args:
         in_channels: 2 K, as ``rasterizers/coordinates`` gives them.
         width: channels of the two hidden layers.
-        noise: standard deviation of what is added to each coordinate in training, in an image that
-            is 2 wide. It keeps the critic from memorising a few poses.
+        noise: standard deviation of the Gaussian noise added in training, in normalized
+            coordinates. It keeps the critic from memorising a few poses.
 
     Shapes:
         (B, in_channels, 1, 1) -> Judgement with one score (B, 1)
@@ -52,7 +52,7 @@ class Coordinates(nn.Module):
         return Judgement(scores=(self.net(INPUT_GAIN * centred.flatten(1)),))
 
     def learn_prior_poses(self, poses: Tensor) -> None:
-        """Take the mean of the prior's poses (N, K, 2)."""
+        """Store the mean of the prior's poses (N, K, 2)."""
         self.mean_pose.copy_(poses.mean(dim=0))
 
     def example(self, make: Example) -> tuple[Tensor]:

@@ -23,7 +23,7 @@ class FeaturePatch(nn.Module):
 
     Args:
         widths: channels of the blocks.
-        num_landmarks: K, the number of drawn maps it sees in addition to the image; 0 for none.
+        num_landmarks: K, the number of drawn maps concatenated with the image; 0 for none.
         pool_last: also pool after the last block (Monkey-Net).
         spectral: spectral normalisation of all convolutions.
         scales: number of scales 1, 1/2, 1/4 ..., each with its own weights.
@@ -64,7 +64,8 @@ class FeaturePatch(nn.Module):
         self.norms = nn.ModuleList([nn.Identity(), *norms])
         self.last = spectral_norm(last) if spectral else last
         self.num_pools = len(widths) if pool_last else len(widths) - 1
-        self.num_landmarks, self.conditional = num_landmarks, num_landmarks > 0
+        self.num_landmarks = num_landmarks
+        self.conditional = num_landmarks > 0
         shared: dict[str, Any] = {
             "pool_last": pool_last,
             "spectral": spectral,
