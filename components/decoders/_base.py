@@ -1,4 +1,4 @@
-"""The bases of the decoders that draw an image, and of those that warp a source."""
+"""Base classes of the decoders that generate an image, and of those that warp a source."""
 
 from typing import Any
 
@@ -11,14 +11,14 @@ from registry.ports import Port, Ports, get_ports
 from registry.testing.example_inputs import Example
 
 RGB = 3
-CODED_PARTS: Ports = (  # what a decoder reads that paints each part's map with its code
+CODED_PARTS: Ports = (  # inputs of the decoders that combine part maps with appearance codes
     Port("drawn", channels="num_landmarks", stride=1, blank=0, layout="map"),
     Port("appearance.codes", channels="appearance_channels"),
 )
 
 
 class ImageDecoder(nn.Module):
-    """Gives an image the opacity that the decoder was built for.
+    """Base class of decoders that output an RGB image, optionally with an opacity channel.
 
     Args:
         out_channels: 3, or 4 with an opacity.
@@ -31,7 +31,7 @@ class ImageDecoder(nn.Module):
         self.out_channels = out_channels
 
     def _with_opacity(self, image: Tensor, logits: Tensor) -> Tensor:
-        """Return an image (B, C, H, W) whose opacity, if any, is the sigmoid of its logits."""
+        """Set the opacity channel of ``image`` (B, C, H, W), if any, to sigmoid(logits)."""
         if self.out_channels <= RGB:
             return image
         return torch.cat((image[:, :RGB], logits[:, RGB:].sigmoid()), dim=1)
@@ -51,7 +51,7 @@ class ImageDecoder(nn.Module):
 
 
 class WarpingDecoder(nn.Module):
-    """Encodes a source once, so that a subclass's ``decode`` can render it under many motions."""
+    """Base class of decoders that ``encode`` a source once and ``decode`` it under many motions."""
 
     def forward(self: Any, source: Tensor, motion: Motion) -> Tensor:
         return self.decode(self.encode(source), motion)

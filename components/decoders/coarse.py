@@ -14,9 +14,9 @@ from registry.roles import DECODERS
 
 @DECODERS.register_module("decoders/coarse")
 class Coarse(ImageDecoder):
-    """Three convolutions at a quarter of the image's side; each position then draws 4 x 4 pixels.
+    """Three convolutions at stride 4, then a pixel shuffle to full resolution.
 
-    It sees only the neighbourhood of a pixel, so it can draw a part only where a landmark is near.
+    The receptive field is small, so a part can be rendered only near a landmark.
 
     Args:
         pose_channels: channels of the drawn pose: 1 for a pose image, K for a map per landmark.

@@ -24,7 +24,8 @@ class Conditional(ImageDecoder):
             CycleGAN ablation.
         width: channels at full size; 32 in the paper.
         out_channels: 3, or 4 with an opacity for the compositor.
-        pose_channels: C of the drawn pose; None for what ``pose_encoder`` takes, or else 1.
+        pose_channels: C of the drawn pose; None uses the input channels of ``pose_encoder``, or 1
+            without a ``pose_encoder``.
 
     Shapes:
         drawn (B, C, H, W), appearance.image (B, D, H/8, W/8) or None -> (B, 3, H, W)

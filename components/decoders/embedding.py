@@ -1,4 +1,4 @@
-"""A vector of the pose and maps of the source to an image."""
+"""A decoder from a pose vector and the source's feature maps to an image."""
 
 from typing import Any
 
@@ -42,7 +42,8 @@ class Embedding(nn.Module):
     ) -> None:
         super().__init__()
         self.input_channels = (pose_channels, appearance_channels)
-        self.image_size, self.width = image_size, width
+        self.image_size = image_size
+        self.width = width
         self.net = FromVector(
             size=pose_channels + appearance_channels,
             image_size=image_size,
@@ -59,7 +60,8 @@ class Embedding(nn.Module):
         return at_least_float32(self.net(vector, levels)).sigmoid()
 
     def example(self, make: Example) -> tuple[Any, ...]:
-        side, width = self.image_size, self.width
+        side = self.image_size
+        width = self.width
         pose, content = (make.uniform(count, 1, 1, low=-1) for count in self.input_channels)
         levels = [
             make.uniform(c, side >> i, side >> i) for i, c in enumerate(map_widths(side, width), 1)

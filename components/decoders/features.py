@@ -10,10 +10,10 @@ from registry.roles import DECODERS
 
 @DECODERS.register_module("decoders/features")
 class Features(nn.Module):
-    """Three convolutions of the drawn landmarks, plus the appearance's mean over its map.
+    """Three convolutions of the drawn landmarks, plus the spatial mean of the appearance.
 
-    The appearance is one vector that is only added, so everything that varies within the image has
-    to come from the landmarks.
+    The appearance adds the same vector at every position, so all spatial variation must come from
+    the landmarks.
 
     Args:
         num_landmarks: K.

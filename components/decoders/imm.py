@@ -65,7 +65,7 @@ class Imm(ImageDecoder):
 
     @staticmethod
     def derive_arguments(sizes: Sizes) -> dict[str, Any]:
-        """Draw from 0 to 1 in place of another decoder, whose schedule is too short for 255."""
+        """Set ``white_level=1`` when replacing a decoder, whose schedule is too short for 255."""
         is_default = sizes.arguments["white_level"] == PAPER_WHITE_LEVEL
         return {"white_level": 1.0} if sizes.is_new and is_default else {}
 

@@ -50,7 +50,7 @@ class Inpainting(WarpingDecoder):
         self.first = Conv2d(3, width, 7, padding=3)
         self.norm = make_norm("instance", width)
         self.downs = nn.ModuleList(Down(a, b, "instance") for a, b in pairwise(widths))
-        # each but the first also receives the level's warped features
+        # every level but the coarsest also receives warped skip features
         inputs = [widths[-1], *(2 * c for c in widths[-2:0:-1])]
         self.blocks = nn.ModuleList(Residual(c, "instance") for c in inputs for _ in range(2))
         self.ups = nn.ModuleList(Up(a, b, "instance") for a, b in zip(inputs, widths[-2::-1]))
@@ -93,7 +93,8 @@ class Inpainting(WarpingDecoder):
         Shapes:
             (B, C, i, j), Motion -> (B, C, i, j)
         """
-        grid, size = motion.grid.movedim(-1, 1), source.shape[-2:]
+        grid = motion.grid.movedim(-1, 1)
+        size = source.shape[-2:]
         if grid.shape[-2:] != size:
             grid = F.interpolate(grid, size=size, mode="bilinear", align_corners=self.align_corners)
         return warp(source, grid.movedim(1, -1), align_corners=self.align_corners)

@@ -15,28 +15,29 @@ from registry.ports import Port, Ports, Sizes
 from registry.roles import DECODERS
 from registry.testing.example_inputs import Example
 
-MATTE_GAIN = 4.0  # logits per unit of colour and of the network's output
-SHIFT_SCALE = 0.05  # of its corrections to the motion, in an image that is 2 wide
+MATTE_GAIN = 4.0  # scale of the matte: logits per unit of colour and of network output
+SHIFT_SCALE = 0.05  # scale of the predicted flow corrections, in normalized coordinates
 
 
 @DECODERS.register_module("decoders/layered")
 class Layered(WarpingDecoder):
     """Warp the source once per layer, and blend the layers from back to front over a fill.
 
-    A small U-Net sees the warped layers at the motion's size. It corrects their motions and
-    opacities, and paints the fill: what the source does not show. Only its maps are enlarged, so
-    the picture is as sharp as the source wherever a layer covers it. The logit of an opacity is
-    locally linear in the layer's colour, which lets it follow edges finer than the maps.
-    Corrections and fill fade out with the motion: without any, the result is the source.
+    A small U-Net takes the warped layers at the motion's resolution. It corrects their flows and
+    opacities, and inpaints the fill: the regions that the source does not show. Only the U-Net's
+    outputs are upsampled, so the result is as sharp as the source wherever a layer covers it. An
+    opacity logit is locally linear in the layer's colour, so it can follow edges finer than the
+    maps. Corrections and fill vanish with the motion: zero motion returns the source.
 
     Args:
         num_landmarks: K.
         layers: L, as in ``motions/layered``.
-        map_size: side of the reduced source that the network sees, as in ``motions/layered``.
+        map_size: side of the downsampled source that the U-Net takes, as in ``motions/layered``.
         width: channels of the finest level.
         levels: downsampling steps.
-        fill: paint what the source does not show; if False, the back layer is opaque. On a plain
-            subject, a network with a fill learns to paint all of it, and loses its detail.
+        fill: inpaint regions that the source does not show; if False, the back layer is opaque. On
+            a subject with little texture, the network learns to inpaint the whole subject, losing
+            detail.
         opacity: also return the subject's opacity, as a fourth channel for ``compositors/opacity``.
 
     Shapes:
@@ -66,7 +67,8 @@ class Layered(WarpingDecoder):
         opacity: bool = False,
     ) -> None:
         super().__init__()
-        self.layers, self.map_size = layers, map_size
+        self.layers = layers
+        self.map_size = map_size
         self.out_channels = 4 if opacity else 3
         # per layer: a shift (2) and a matte (4); the fill (3); the subject's matte (4)
         self.splits = [6] * layers + [3 * fill, 4 * opacity]
@@ -77,11 +79,11 @@ class Layered(WarpingDecoder):
 
     @staticmethod
     def derive_arguments(sizes: Sizes) -> dict[str, Any]:
-        """Take the size of the motion, and draw an opacity if the compositor needs one."""
+        """Match ``map_size`` to the motion, and output an opacity if the compositor needs one."""
         return {"map_size": sizes.inputs["motion.grid"][2], "opacity": sizes.out_channels == 4}
 
     def encode(self, source: Tensor) -> list[Tensor]:
-        """Return the source, and its reduction to the size of the maps."""
+        """Return the source, and a copy downsampled to ``map_size``."""
         return [source, shrink(source, self.map_size)]
 
     def decode(self, features: list[Tensor], motion: Motion) -> Tensor:
@@ -91,10 +93,11 @@ class Layered(WarpingDecoder):
             result of ``encode``, Motion -> (B, 3 or 4, H, W)
 
         Raises:
-            ValueError: the motion has other layers or maps than this decoder.
+            ValueError: the motion's number of layers or map size differs from the decoder's.
         """
         source, small = features
-        grids, opacities = need(motion, "grids"), need(motion, "opacities")
+        grids = need(motion, "grids")
+        opacities = need(motion, "opacities")
         if grids.shape[1:4] != (self.layers, self.map_size, self.map_size):
             raise ValueError(
                 f"decoders/layered has layers={self.layers} and map_size={self.map_size}, but its "
@@ -135,8 +138,9 @@ class Layered(WarpingDecoder):
 
 def _opacity(matte: Tensor, colours: Tensor, logit: Tensor | float = 0.0) -> Tensor:
     """Return sigmoid(logit + b + a . colour) (B, 1, H, W), for a matte (B, 4, h, w) of a and b."""
-    slopes, offset = MATTE_GAIN * matte[:, :3], matte[:, 3:] + logit
-    offset = offset - 0.5 * slopes.sum(dim=1, keepdim=True)  # colours count from mid-grey
+    slopes = MATTE_GAIN * matte[:, :3]
+    offset = matte[:, 3:] + logit
+    offset = offset - 0.5 * slopes.sum(dim=1, keepdim=True)  # centre the colours on mid-grey
     logits = enlarge(offset, colours.shape[-2:])
     for slope, colour in zip(slopes.split(1, dim=1), colours.split(1, dim=1)):
         logits = torch.addcmul(logits, enlarge(slope, colours.shape[-2:]), colour)

@@ -9,7 +9,7 @@ from registry.roles import DECODERS
 
 @DECODERS.register_module("decoders/moved")
 class Moved(WarpingDecoder):
-    """Sample the source where the motion points; it has no parameters.
+    """Warp the source with the motion's sampling grid; the decoder has no parameters.
 
     Shapes:
         source (B, 3, H, W), Motion with grid (B, h, w, 2) -> (B, 3, H, W)

@@ -17,11 +17,12 @@ from registry.roles import DECODERS
 
 @DECODERS.register_module("decoders/multiscale_parts")
 class MultiscaleParts(ImageDecoder):
-    """Start from the coarsest encoding, double the map per stage and concatenate the next encoding.
+    """Start at the coarsest encoding; each stage upsamples by 2 and concatenates the next one.
 
-    The coarsest scale (4 x 4) has the maps of parts 0, 1 and their appearance; the next the maps of
-    parts 0 to 3 and the appearance of 2, 3; the third all maps and the appearance of the other
-    parts; finer scales only the maps. Every appearance vector thus enters at exactly one scale.
+    The coarsest scale (4 x 4) receives the maps and appearance of parts 0 and 1. The second
+    receives the maps of parts 0 to 3, and the appearance of parts 2 and 3. The third receives all
+    maps and the remaining appearance vectors; finer scales receive only the maps. Each appearance
+    vector thus enters at exactly one scale.
 
     Args:
         num_landmarks: K.

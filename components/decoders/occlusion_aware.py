@@ -30,7 +30,7 @@ class OcclusionAware(WarpingDecoder):
         align_corners: convention of the sampler.
         blend: use the warped source itself where it is visible, and let the network inpaint only
             the rest; a short run can then concentrate on motion.
-        skips: at each level up, likewise use the warped features of the way down (MRAA).
+        skips: at each upsampling level, blend in the warped encoder features where visible (MRAA).
 
     Shapes:
         source (B, 3, H, W), Motion with grid (B, h, w, 2), visibility (B, 1, h, w) or None
@@ -60,12 +60,13 @@ class OcclusionAware(WarpingDecoder):
         self.blocks = nn.Sequential(*(Residual(widths[-1]) for _ in range(blocks)))
         self.ups = nn.Sequential(*(Up(a, b) for a, b in pairwise(widths[::-1])))
         self.last = Conv2d(width, 3, 7, padding=3)
-        self.align_corners, self.blend = align_corners, blend
+        self.align_corners = align_corners
+        self.blend = blend
         self._skips = skips
 
     @staticmethod
     def derive_arguments(sizes: Sizes) -> dict[str, Any]:
-        """Blend only if the motion says where the source is visible."""
+        """Disable ``blend`` and ``skips`` if the motion has no visibility mask."""
         if "motion.visibility" in sizes.inputs:
             return {}
         return {"blend": False} | ({"skips": False} if sizes.arguments.get("skips") else {})

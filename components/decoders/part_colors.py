@@ -13,15 +13,15 @@ from registry.ports import Port, Ports
 from registry.roles import DECODERS
 from registry.testing.example_inputs import Example
 
-MIN_COVER = 1e-3  # a pixel that no map covers must not be divided by 0
+MIN_COVER = 1e-3  # avoids division by zero at pixels that no map covers
 
 
 @DECODERS.register_module("decoders/part_colors")
 class PartColors(ImageDecoder):
-    """Mix the colours of the maps at each pixel; the sum of the maps is its opacity.
+    """Average the part colours, weighted by their maps; the sum of the maps is the opacity.
 
-    It has no weights, so it cannot learn the looks of the few people in a small dataset by heart.
-    Its images are flat, like those of a poster.
+    The decoder has no weights, so it cannot memorise the appearance of the few people in a small
+    dataset. Its images consist of flat colours, without texture.
 
     Args:
         image_size: side of the image, or (height, width).

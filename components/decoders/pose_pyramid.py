@@ -24,7 +24,7 @@ PEAK_VALUE = 1 / math.sqrt(2 * math.pi * 0.001)  # of the narrowest Gaussian in 
 class PosePyramid(ImageDecoder):
     """Per scale: concatenate the maps of both poses, upsample by 2, and convolve twice.
 
-    It also receives the source's landmarks, so it can inpaint the regions that they vacate.
+    The decoder also receives the source's landmarks, so it can inpaint the regions they vacate.
 
     Args:
         num_landmarks: K.
@@ -32,11 +32,12 @@ class PosePyramid(ImageDecoder):
         widths: channels of the stages, coarse to fine; as many as ``rasterizers/gaussian_pyramid``
             draws scales.
         out_channels: 3, or 4 with an opacity for the compositor.
-        pose_channels: channels of the drawn pose; None for those of that rasterizer.
+        pose_channels: channels of the drawn pose; None for those of
+            ``rasterizers/gaussian_pyramid``.
 
     Shapes:
-        drawn (B, S K, H/2, W/2) from that rasterizer, appearance.image (B, D, H/2^S, W/2^S) and
-        appearance.drawn like drawn -> (B, 3, H, W)
+        drawn (B, S K, H/2, W/2) from ``rasterizers/gaussian_pyramid``, appearance.image
+        (B, D, H/2^S, W/2^S) and appearance.drawn like drawn -> (B, 3, H, W)
     Range:
         output linear, mapped from the network's [0, 2] to [0, 1]
     Source: bkind sec 3
@@ -59,7 +60,8 @@ class PosePyramid(ImageDecoder):
         pose_channels: int | None = None,
     ) -> None:
         super().__init__(out_channels)
-        self.appearance_channels, self.num_landmarks = appearance_channels, num_landmarks
+        self.appearance_channels = appearance_channels
+        self.num_landmarks = num_landmarks
         self.stages = nn.ModuleList()
         inputs = appearance_channels
         is_pyramid = pose_channels in (None, len(widths) * num_landmarks)
@@ -85,7 +87,7 @@ class PosePyramid(ImageDecoder):
         return self._with_opacity(x / 2, x)
 
     def _select_scale(self, drawn: Tensor, index: int) -> Tensor:
-        """Return the maps of one stage; a drawing that is no pyramid is reduced to its size."""
+        """Return the pose maps for one stage; a single-scale drawing is pooled to that size."""
         step = 2 ** (len(self.stages) - 1 - index)
         if drawn.shape[1] != len(self.stages) * self.num_landmarks:
             return PEAK_VALUE * F.avg_pool2d(drawn, step, ceil_mode=True)

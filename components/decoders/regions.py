@@ -15,8 +15,8 @@ from registry.ports import Port, Ports, Sizes
 from registry.roles import DECODERS
 from registry.testing.example_inputs import Example
 
-SHIFT_SCALE = 0.05  # of its corrections to the motions, in an image that is 2 wide
-FLOW_GAIN = 16.0  # brings the motions that the network sees to about 1
+SHIFT_SCALE = 0.05  # scale of the predicted flow corrections, in normalized coordinates
+FLOW_GAIN = 16.0  # scales the network's input flows to about 1
 MIN_DENSITY = 0.005  # where the drawn landmarks add up to less, the mask fades to 0
 # The channels that the network sees besides the K drawn landmarks, in this order.
 INPUT_CHANNELS = {
@@ -34,18 +34,19 @@ OUTPUT_CHANNELS = {"shifts of both motions": 4, "mask, body's share, paint's sha
 
 @DECODERS.register_module("decoders/regions")
 class Regions(WarpingDecoder):
-    """Choose, for each pixel, between two warped copies of the source and a painted colour.
+    """Blend, at each pixel, two warped copies of the source and an inpainted colour.
 
-    A small U-Net sees the drawn landmarks and both copies. It corrects the motions, weighs the
-    three candidates, and draws the mask. Paint fills what the source does not show, such as the
-    half of a person that has not entered yet. It is as coarse as the maps; the copies are sharp.
+    A small U-Net takes the drawn landmarks and both copies. It corrects the flows, weights the
+    three candidates, and predicts the mask. The inpainted colour fills regions that the source does
+    not show, such as the part of a person that is out of frame. It has the resolution of the maps,
+    while the copies keep that of the source.
 
     Args:
         num_landmarks: K.
         width: channels of the finest level.
         levels: downsampling steps; the side of the maps is a multiple of 2^levels.
         opacity: return the mask as a fourth channel, for a compositor. If False, the result is
-            laid over the source, so the decoder must also paint over the subject's old place.
+            blended over the source, so the decoder must also inpaint the subject's old position.
 
     Shapes:
         source (B, 3, H, W) of any size, Motion of ``motions/regions`` -> (B, 4 or 3, H, W)
@@ -76,7 +77,7 @@ class Regions(WarpingDecoder):
 
     @staticmethod
     def derive_arguments(sizes: Sizes) -> dict[str, Any]:
-        """Draw an opacity if the compositor needs one."""
+        """Output an opacity if the compositor needs one."""
         return {"opacity": sizes.out_channels == 4}
 
     def decode(self, features: Tensor, motion: Motion) -> Tensor:
@@ -85,7 +86,9 @@ class Regions(WarpingDecoder):
         Shapes:
             (B, 3, H, W), Motion -> (B, 4 or 3, H, W)
         """
-        source, grids, drawn = features, need(motion, "grids"), need(motion, "drawn")
+        source = features
+        grids = need(motion, "grids")
+        drawn = need(motion, "drawn")
         masks, colours = (
             need(motion, f"extra.{k}", "motions/regions") for k in ("masks", "colours")
         )
@@ -107,7 +110,7 @@ class Regions(WarpingDecoder):
         shifts, choice, paint = maps.split(list(OUTPUT_CHANNELS.values()), dim=1)
 
         shifts = SHIFT_SCALE * freedom(flows * density.detach()[:, None].clamp(max=1)) * shifts
-        mode: Any = "bilinear" if self.training else "bicubic"  # which is sharper, but slower
+        mode: Any = "bilinear" if self.training else "bicubic"  # bicubic is sharper, but slower
         by_region, by_body = (
             warp_at_own_size(source, grid + shift.movedim(1, -1), mode)
             for grid, shift in zip(grids.unbind(dim=1), shifts.split(2, dim=1))

@@ -34,8 +34,9 @@ class Spade(ImageDecoder):
     Range:
         output linear (bounded with ``tanh``), mapped from the network's [-1, 1] to [0, 1]
     Source: factorized eq 6; factorized sec 3; factorized sec 4
-    Differs: as in the official code, two starting scales, no output nonlinearity but for ``tanh``.
-        The appearance is spread only where the nearest-neighbour resize reads it; results are equal
+    Differs: as in the official code, two starting scales, and no output nonlinearity unless
+        ``tanh``. The appearance is spread only at the pixels that the nearest-neighbour resize
+        samples; results are equal
     """
 
     reads: Ports = CODED_PARTS

@@ -66,7 +66,7 @@ class SpadeModules(ImageDecoder):
     def forward(self, drawn: Tensor, appearance: Appearance) -> Tensor:
         codes = need(appearance, "codes")
         step = 2 ** len(self.blocks)
-        x = spread_parts(codes, drawn[..., ::step, ::step])  # nearest, as decoders/spade reduces it
+        x = spread_parts(codes, drawn[..., ::step, ::step])  # nearest, as in decoders/spade
         for block in self.blocks:
             x = block(x, drawn)
             x = F.interpolate(x, scale_factor=2, mode="bilinear")
