@@ -24,9 +24,9 @@ class Adapted(nn.Module):
 
     Args:
         core: the trained network.
-        num_maps: K, if the core was trained for another number of points. A new last layer then
-            mixes the core's maps into K.
-        core_maps: the number of the core's maps, which that layer needs.
+        num_maps: K, if the core was trained for another number of points. A new 1x1 convolution
+            then maps the core's output to K channels.
+        core_maps: number of the core's output maps; required with ``num_maps``.
 
     Shapes:
         those of the core, with maps (B, K, h, w) if K is given
@@ -39,7 +39,8 @@ class Adapted(nn.Module):
     ) -> None:
         super().__init__()
         self.core = core
-        self.fills, self.in_channels = core.fills, core.in_channels
+        self.fills = core.fills
+        self.in_channels = core.in_channels
         self.out_channels = core.out_channels if num_maps is None else num_maps
         self.kernel_names = [
             f"{name}.weight"
@@ -57,7 +58,8 @@ class Adapted(nn.Module):
             self.head = Conv2d(core_maps, num_maps, 1)
 
     def forward(self, image: Tensor) -> Encoding:
-        net, adapted = cast(nn.Module, self.core), {}
+        net = cast(nn.Module, self.core)
+        adapted = {}
         for name, matrix in zip(self.kernel_names, self.matrices):
             kernel = net.get_parameter(name)
             adapted[name] = (matrix @ kernel.flatten(1)).view_as(kernel)

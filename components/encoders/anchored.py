@@ -22,19 +22,19 @@ class Anchored(nn.Module):
     """Add to the logits of landmark k: -strength |z - a_k|^2, with a strength that can fade.
 
     An untrained detector puts all landmarks in the centre of the image, where they are
-    interchangeable and useless to the decoder; escaping that takes most of a short run, and some
-    landmarks never do. The anchors a_k lie on a sunflower spiral. They do not depend on the image,
-    so the encoder still decides what each landmark tracks.
+    interchangeable and useless to the decoder. Separating them takes most of a short run, and some
+    never separate. The anchors a_k lie on a sunflower spiral. They do not depend on the image, so
+    the encoder still decides what each landmark tracks.
 
     Args:
-        encoder: its first K maps are the logits.
+        encoder: the wrapped encoder, whose first K maps are the logits.
         num_landmarks: K.
-        steps: calls in training until the strength has faded. A pipeline that encodes source and
-            driving image separately makes two in each step.
-        strength: initial strength, in logits per squared distance; the image is 2 wide.
-        radius: of the spiral.
-        final_strength: what remains of it, also after training. This keeps each landmark on its
-            own side of a symmetric subject.
+        steps: number of forward calls in training until the strength reaches ``final_strength``. A
+            pipeline that encodes source and driving image separately makes two calls per step.
+        strength: initial strength, in logits per squared distance in normalized coordinates.
+        radius: radius of the spiral, in normalized coordinates.
+        final_strength: strength after ``steps``, and at inference. A positive value keeps each
+            landmark on its own side of a symmetric subject.
         anchors: K points (x, y) in place of the spiral.
 
     Shapes:
@@ -64,10 +64,12 @@ class Anchored(nn.Module):
             )
         points = spiral_anchors(num_landmarks, radius) if anchors is None else torch.tensor(anchors)
         self._final_strength = final_strength
-        self.encoder, self.strength = encoder, strength
+        self.encoder = encoder
+        self.strength = strength
         self.register_buffer("anchors", points.float(), persistent=False)
         self.warmup = Warmup(steps)
-        self.fills, self.in_channels = encoder.fills, encoder.in_channels
+        self.fills = encoder.fills
+        self.in_channels = encoder.in_channels
         self.out_channels = encoder.out_channels
 
     def forward(self, image: Tensor) -> Encoding:

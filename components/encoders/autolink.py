@@ -17,12 +17,13 @@ NEGATIVE_SLOPE = 0.2
 
 @ENCODERS.register_module("encoders/autolink")
 class AutoLink(nn.Module):
-    """Four residual blocks that halve the map, two blocks that double it, one convolution.
+    """Four downsampling residual blocks, two upsampling blocks, and one convolution.
 
     Args:
         num_landmarks: K.
         width: channels of the first block, doubled by each of the next three; 64 in the paper.
-        init: initial weights: torch's, or the official ones, which are 2.4 times as large.
+        init: weight initialisation: torch's default, or the official one, with weights 2.4 times as
+            large.
 
     Shapes:
         (B, 3, H, W) -> Encoding with maps (B, K, H / 4, W / 4), features of that size

@@ -11,7 +11,7 @@ from registry.contract import Encoding
 from registry.ports import Port, Ports
 from registry.roles import ENCODERS
 
-MIN_DEVIATION = 0.025  # of a channel; the noise of a plain image must not be amplified
+MIN_DEVIATION = 0.025  # lower bound on a channel's std, so as not to amplify noise in a plain image
 
 
 @ENCODERS.register_module("encoders/coarse")
@@ -23,10 +23,10 @@ class Coarse(nn.Module):
     Args:
         num_landmarks: K.
         width: channels of the features.
-        padding_mode: of the convolutions. ``zeros`` tell the network where a pixel lies, which
-            helps it to start. With a loss of equivariance alone, it then puts its landmarks at
-            fixed places and learns nothing; ``replicate`` prevents that.
-        deep: gather context with a small U-Net, which sees enough of a body to tell the arms apart.
+        padding_mode: padding of the convolutions. ``zeros`` leaks absolute position, which speeds
+            up early training. With only an equivariance loss, the landmarks then collapse to fixed
+            positions; ``replicate`` prevents this.
+        deep: use a small U-Net, whose receptive field is large enough to tell the arms apart.
 
     Shapes:
         (B, 3, H, W) -> Encoding with maps (B, K, H/4, W/4), features (B, width, H/4, W/4)

@@ -14,14 +14,14 @@ from registry.roles import ENCODERS
 class ConvHead(nn.Module):
     """backbone -> projection -> convolutions, which halve their width with each doubling of size.
 
-    It takes the place of a paper's pose encoder, and learns from that paper's losses alone. Each
-    output sees only a few patches, so what it draws lies where the features show it.
+    The head replaces a paper's pose encoder, and is trained with that paper's losses alone. Its
+    receptive field is only a few patches, so its maps stay aligned with the features.
 
     Args:
-        backbone: with ``out_channels``, such as ``encoders/pretrained``.
+        backbone: an encoder that defines ``out_channels``, such as ``encoders/pretrained``.
         out_channels: one for each landmark, or 1 for KeypointGAN's skeleton image.
         width: channels at the resolution of the backbone's features.
-        upsamplings: how often their size is doubled.
+        upsamplings: number of 2x upsampling steps.
         dropout: probability of dropping a channel of the backbone in training.
 
     Shapes:
@@ -48,13 +48,15 @@ class ConvHead(nn.Module):
             raise ValueError("the backbone must state its out_channels; use encoders/pretrained.")
         if width < 2**upsamplings:
             raise ValueError(f"width={width} cannot be halved {upsamplings} times. Raise it.")
-        self.backbone, self.out_channels = backbone, out_channels
+        self.backbone = backbone
+        self.out_channels = out_channels
         layers = [nn.Dropout2d(dropout), *conv_norm_relu(backbone.out_channels, width, kernel=1)]
         layers += conv_norm_relu(width, width)
         for _ in range(upsamplings):
             layers += [*conv_norm_relu(width, width := width // 2), upsample2()]
             layers += conv_norm_relu(width, width)
-        self.hidden, self.last = nn.Sequential(*layers), Conv2d(width, out_channels, 3, padding=1)
+        self.hidden = nn.Sequential(*layers)
+        self.last = Conv2d(width, out_channels, 3, padding=1)
 
     def forward(self, image: Tensor) -> Encoding:
         features = self.hidden(need(as_encoding(self.backbone(image)), "maps"))

@@ -18,8 +18,8 @@ class Embedding(nn.Module):
         width: channels of the first map; 64 in X2Face.
 
     Shapes:
-        (B, 3, H, W) -> Encoding with maps (B, out_channels, 1, 1), levels: all maps before it,
-        features: the second of these
+        (B, 3, H, W) -> Encoding with maps (B, out_channels, 1, 1), levels: all intermediate feature
+        maps, features: the second level
     Range:
         input [0, 1], mapped to [-1, 1] inside; output linear
     Source: x2face sec 3; drnet sec 3; svg sec 4

@@ -11,7 +11,7 @@ from registry.roles import ENCODERS
 class FadedImage(nn.Module):
     """Map an image to [-1, 1] and multiply it by a learned scalar, initially 1.
 
-    It has no features to learn, so it is for decoders that inpaint a mostly masked source
+    The encoder learns no features, so it suits decoders that inpaint a mostly masked source
     (``transforms/mask_patches``).
 
     Shapes:

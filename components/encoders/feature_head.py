@@ -1,4 +1,4 @@
-"""A small head that finds landmarks in pretrained features, on the object that images share."""
+"""A small head that finds landmarks in pretrained features, restricted to the foreground."""
 
 from collections.abc import Iterable
 from contextlib import suppress
@@ -30,8 +30,9 @@ from registry.protocols import Encoder
 from registry.roles import ENCODERS
 
 MIN_FOREGROUND_PATCHES = 16
-MIN_MOVING_FOREGROUND = 0.5  # of an estimated foreground's patches; with fewer, it is the scenery
-MIN_ENCLOSED_MOTION = 1 / 3  # of what moves; with less, that scenery does not contain the subject
+MIN_MOVING_FOREGROUND = 0.5  # an estimated foreground with a smaller moving fraction is scenery
+# scenery with a smaller fraction of all motion does not contain the subject
+MIN_ENCLOSED_MOTION = 1 / 3
 PROTOTYPE_SCALE = 10.0  # initial logit of a patch of average length that equals a prototype
 
 
@@ -42,21 +43,22 @@ class FeatureHead(nn.Module):
     The maps are the sum of a linear layer, two convolutions, and the foreground's logarithm.
     ``pipelines/feature_reconstruction`` fits projection, foreground and linear layer to the
     training images before the first step (:meth:`learn_images`), as ``pipelines/reconstruction``
-    does with ``fit_encoder``. Others take them from such a run with ``train.init``. Otherwise the
-    projection is random, and all is foreground. The foreground is learned from the masks of a
-    prepared set (:meth:`learn_masks`), or else is what differs from the images' borders.
+    does with ``fit_encoder``. Other pipelines can load them from such a run with ``train.init``.
+    Without fitting, the projection is random, and no foreground is singled out. The foreground is
+    learned from the masks of a prepared set (:meth:`learn_masks`), or else from the patches that
+    differ from the image borders.
 
     Args:
-        encoder: returns the features as its maps, such as ``encoders/pretrained``.
+        encoder: backbone whose maps are the features, such as ``encoders/pretrained``.
         num_landmarks: K.
         features: D, the number of principal components that are kept.
         width: channels of the hidden layer.
         dropout: probability of dropping a component in training.
-        sides: if positive, the landmarks start in pairs with the same features, and this is the
-            initial slope, in logits per half width, that pulls one to each side of the image.
-            Otherwise a landmark of an upright, symmetric subject may settle between its two hands.
-        prototypes: start each landmark at a typical feature. If false, all maps start flat, which
-            suits a part that is seldom at its mean position, such as a hand.
+        sides: if positive, landmarks start in pairs with the same features, and a horizontal ramp
+            of this initial slope, in logits per half image width, pulls one to each side. With 0, a
+            landmark of an upright, symmetric subject may settle between the two hands.
+        prototypes: initialise each landmark with a feature prototype. If False, all maps start
+            flat, which suits a part that is seldom at its mean position, such as a hand.
 
     Shapes:
         (B, 3, H, W) -> Encoding with maps (B, K, h, w), features (B, D, h, w), foreground
@@ -132,7 +134,7 @@ class FeatureHead(nn.Module):
         is_fixed = not (self.weight.requires_grad or self.bias.requires_grad)
         if not (is_plain and is_fixed) or is_traced() or (cache := active_feature_cache()) is None:
             return project(self._patches(image)).movedim(-1, 1)
-        # by value, since resuming and averaging copy equal weights, and `.data` hides a change
+        # key by value: resuming and averaging copy equal weights, and `.data` hides a change
         layer = (self.weight[None], self.bias[None]) if cache.stores(image.device) else ()
         key = tuple(identify_rows(each)[0] for each in layer)
         return encoder._frozen_features(image, FrozenLayer(project, key))
@@ -143,9 +145,9 @@ class FeatureHead(nn.Module):
 
     @torch.no_grad()
     def learn_masks(self, batches: Iterable[tuple[Tensor, Tensor]]) -> None:
-        """Fit the foreground to masks of the subject; :meth:`learn_images` then keeps it.
+        """Fit the foreground classifier to subject masks; :meth:`learn_images` then keeps it.
 
-        Masks that are too small for its patches, or that cover everything, change nothing.
+        Masks that cover too few patches, or all of them, leave the classifier unchanged.
 
         Args:
             batches: images (B, 3, H, W), and masks (B, 1, H, W) from 0 to 1.
@@ -155,10 +157,10 @@ class FeatureHead(nn.Module):
 
     @torch.no_grad()
     def learn_motion_masks(self, batches: Iterable[tuple[Tensor, Tensor]]) -> None:
-        """Fit the foreground to masks of what moves, if the images alone would give a wrong one.
+        """Fit the foreground to motion masks, if the estimate from the images alone is wrong.
 
-        What differs from the borders may be the floor of an arena. Otherwise that estimate is kept,
-        because such masks include shadows and reflections.
+        The estimate from the image borders may select the floor of an arena. If at least half of
+        its patches move, it is kept, because motion masks include shadows and reflections.
 
         Args:
             batches: as for :meth:`learn_masks`, of a subject that moves as a whole.
@@ -166,7 +168,7 @@ class FeatureHead(nn.Module):
         if self.fitted:
             return
         patches, shares = self._masked_patches(batches)
-        with suppress(ValueError):  # if nothing differs from the borders, the masks decide
+        with suppress(ValueError):  # if nothing differs from the borders, use the masks
             weight, bias = self._estimate_foreground(patches)
             is_foreground = patches @ weight + bias > 0
             if (shares[is_foreground] > 0).float().mean() >= MIN_MOVING_FOREGROUND:
@@ -176,7 +178,7 @@ class FeatureHead(nn.Module):
         self._fit_foreground(patches, shares)
 
     def _masked_patches(self, batches: Iterable[tuple[Tensor, Tensor]]) -> tuple[Tensor, Tensor]:
-        """Return the features (N, h, w, C), and the masked share of each patch (N, h, w)."""
+        """Return the features (N, h, w, C), and the masked fraction of each patch (N, h, w)."""
         features, shares = [], []
         for images, masks in batches:
             patches = self._patches(images)
@@ -185,7 +187,7 @@ class FeatureHead(nn.Module):
         return torch.cat(features), torch.cat(shares)
 
     def _estimate_foreground(self, patches: Tensor) -> tuple[Tensor, Tensor]:
-        """Return a classifier's weight (C,) and bias for what differs from the images' borders."""
+        """Return the weight (C,) and bias that separate the foreground from the image borders."""
         weight, bias = principal_components(patches.flatten(0, 2), len(self.bias) - 1)
         direction, offset = foreground_classifier(F.linear(patches, weight, bias))
         return direction @ weight, direction @ bias + offset
@@ -195,7 +197,8 @@ class FeatureHead(nn.Module):
         weight, bias = mask_classifier(patches, shares.flatten())
         is_foreground = patches @ weight + bias > 0
         if MIN_FOREGROUND_PATCHES <= is_foreground.sum() < len(is_foreground):
-            self.weight[-1], self.bias[-1] = weight, bias
+            self.weight[-1] = weight
+            self.bias[-1] = bias
             self._knows_foreground = True
 
     @torch.no_grad()
@@ -211,8 +214,8 @@ class FeatureHead(nn.Module):
 
         Args:
             batches: images (B, 3, H, W); about a hundred in all are enough.
-            mean_pose: (K, 2); landmark k then starts at the mean feature at its point k instead.
-            num_heatmaps: only this many of the maps are those of landmarks; the rest start near 0.
+            mean_pose: (K, 2); if given, landmark k starts from the mean feature at point k instead.
+            num_heatmaps: number of leading maps that are landmark heatmaps; the rest start near 0.
 
         Raises:
             ValueError: the images show no object.

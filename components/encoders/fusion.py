@@ -13,21 +13,22 @@ from registry.ports import Port, Ports
 from registry.protocols import Encoder
 from registry.roles import ENCODERS
 
-CHANNEL_DROPOUT, PATCH_DROPOUT = 0.15, 0.1
+CHANNEL_DROPOUT = 0.15
+PATCH_DROPOUT = 0.1
 ATTENTION_HEADS = 3
 
 
 @ENCODERS.register_module("encoders/fusion")
 class Fusion(nn.Module):
-    """backbone -> small heads that also see the pixels; the mean of their logits.
+    """Average the logits of small heads that take both the backbone's features and the pixels.
 
-    The features tell the parts of an object apart; the pixels place them within a patch.
+    The features identify the parts of an object; the pixels localise them within a patch.
 
     Args:
-        backbone: with ``out_channels``, such as ``encoders/pretrained``.
+        backbone: an encoder that defines ``out_channels``, such as ``encoders/pretrained``.
         num_landmarks: K.
         width: channels of a head at the resolution of the features.
-        num_heads: heads that were trained separately; they cost little beside the backbone.
+        num_heads: number of separately trained heads; each is cheap compared with the backbone.
         attention_layers: transformer layers in each head. They relate distant parts, such as a
             wrist and its shoulder, but need thousands of training images.
 
@@ -66,7 +67,7 @@ class Fusion(nn.Module):
         return need(as_encoding(self.backbone(image)), "maps")
 
     def read_out(self, pixels: Tensor, features: Tensor) -> tuple[Tensor, Tensor]:
-        """Return the means over the heads of their logits, and of the linear part of these.
+        """Return the logits and their linear part, each averaged over the heads.
 
         Shapes:
             the halved image (B, 3, H/2, W/2), features (B, C, h, w) -> two of (B, K, H/4, W/4)
@@ -93,7 +94,8 @@ class FusionHead(nn.Module):
         self, in_channels: int, num_landmarks: int, width: int, attention_layers: int = 0
     ) -> None:
         super().__init__()
-        fine, middle = 3 * width // 8, width // 2
+        fine = 3 * width // 8
+        middle = width // 2
         self.stem = conv_block(3, width // 4, kernel=5, stride=2)
         self.down = conv_block(width // 4, middle, stride=2)
         self.skip = conv_block(width // 4, fine, kernel=1)
@@ -123,7 +125,7 @@ class FusionHead(nn.Module):
             x = x + _resize(self.context(x), x)
         x = self.up(_resize(self.merge(x), middle) + middle)
         coarse = self.linear(features)
-        # The two are equal, but the gradient of the first takes a fraction of the time.
+        # Both give the same values, but the backward pass of enlarge is much faster.
         linear = enlarge(coarse, fine.shape[-2:]) if self.training else _resize(coarse, fine)
         return self.out(F.relu(_resize(x, fine) + self.skip(fine) - 0.5)) + linear, linear
 

@@ -1,4 +1,4 @@
-"""The head that brings any encoder to the channels and size that a bottleneck reads."""
+"""A head that adapts any encoder to the channels and resolution that a bottleneck needs."""
 
 from collections.abc import Iterable, Sequence
 from typing import Any, cast
@@ -16,25 +16,25 @@ from registry.ports import Port, Ports
 from registry.protocols import Encoder
 from registry.roles import ENCODERS
 
-CORRECTION_GAIN = 0.1  # of the first weights of the last layer, where the maps have a start
+CORRECTION_GAIN = 0.1  # scales the last layer's initial weights if num_heatmaps or initial is set
 
 
 @ENCODERS.register_module("encoders/head")
 class Head(nn.Module):
-    """Upsample an encoder's maps, add its features, and convolve them to the maps that are needed.
+    """Upsample an encoder's maps, add its features, and convolve them to ``out_channels`` maps.
 
-    A config gets this head, with all its sizes, wherever an encoder and a bottleneck would not fit.
+    This head is inserted and sized automatically if a config's encoder and bottleneck do not match.
 
     Args:
         encoder: any encoder or backbone.
-        map_channels: channels of its maps.
+        map_channels: channels of the encoder's maps.
         out_channels: channels of the result.
-        feature_channels: channels of its features; 0 to leave them out.
+        feature_channels: channels of the encoder's features; 0 to ignore the features.
         stride: the side of the image divided by that of the result.
-        upsamplings: how often the maps are doubled and convolved; any rest is interpolated.
-        num_heatmaps: so many of the encoder's first maps are heatmaps already. They are kept, and
-            the head only corrects them.
-        initial: the value near which each map starts; empty for a random one.
+        upsamplings: number of 2x upsampling blocks; any remaining factor is interpolated.
+        num_heatmaps: number of the encoder's leading maps that are already heatmaps. The head adds
+            a residual correction to them.
+        initial: initial bias of each output map; empty for random initialisation.
         width: channels of the hidden layers.
 
     Shapes:
@@ -98,7 +98,7 @@ class Head(nn.Module):
         )
 
     def learn_images(self, batches: Iterable[Tensor], mean_pose: Tensor | None = None) -> None:
-        """Fit the encoder to images (B, 3, H, W), if it is one that can be fitted."""
+        """Fit the encoder to images (B, 3, H, W), if the encoder has ``learn_images``."""
         encoder: Any = self.encoder
         if hasattr(encoder, "learn_images"):
             encoder.learn_images(batches, mean_pose)

@@ -62,10 +62,10 @@ class KeypointHourglass(nn.Module):
 
     @staticmethod
     def derive_arguments(sizes: Sizes) -> dict[str, Any]:
-        """Suit the image size, and give affine maps only to a bottleneck that reads them."""
+        """Fit the hourglass to the image size, and drop affine maps that nothing reads."""
         arguments = fit_hourglass(sizes)
         if sizes.is_new:
-            arguments["padding"] = 3  # other methods take the maps to cover the whole image
+            arguments["padding"] = 3  # other methods assume that the maps cover the whole image
         if "further_maps" not in sizes.wanted:
             arguments["jacobian"] = None
         return arguments

@@ -10,7 +10,7 @@ from registry.contract import Encoding, Pose, need
 from registry.ports import Port, Ports
 from registry.roles import ENCODERS
 
-MIN_WEIGHT = 1e-30  # an empty map must not be divided by 0
+MIN_WEIGHT = 1e-30  # avoids division by zero for an empty map
 MIN_POWER = 1e-34  # smaller powers would become denormal numbers, which are slow
 
 
@@ -18,12 +18,13 @@ MIN_POWER = 1e-34  # smaller powers would become denormal numbers, which are slo
 class LandmarkFeatures(nn.Module):
     """The pose encoder's features and the image, projected and averaged around each landmark.
 
-    The average is weighted by a power of the landmark's heatmap, since limbs are thinner than it.
+    The average is weighted by a power of the landmark's heatmap, since limbs are thinner than the
+    heatmap.
 
     Args:
         features: channels of the pose encoder's features.
         out_channels: D.
-        sharpness: the exponent of that power.
+        sharpness: exponent applied to the heatmap.
 
     Shapes:
         image (B, 3, H, W), its Pose with features and drawn -> Encoding with codes
@@ -52,7 +53,7 @@ class LandmarkFeatures(nn.Module):
         if features.shape[-2:] == size:
             projected = self.project(torch.cat((features, colours), dim=1))
             weight = pose.drawn**self.sharpness
-        else:  # those of a backbone are coarser
+        else:  # a backbone's features are coarser than the drawn maps
             projected = self._project_coarse(features, colours)
             floor = MIN_POWER ** (1 / max(self.sharpness, 1))
             weight = F.threshold(pose.drawn, floor, 0.0) ** self.sharpness
@@ -60,7 +61,7 @@ class LandmarkFeatures(nn.Module):
         return Encoding(codes=pool_parts(weight, projected, "sum"))
 
     def _project_coarse(self, features: Tensor, colours: Tensor) -> Tensor:
-        """Return ``project`` of the enlarged features and the colours; it projects them first."""
+        """Apply ``project`` to upsampled features and colours, projecting before upsampling."""
         of_features, of_colours = self.project.weight.split((features.shape[1], 3), dim=1)
         coarse = F.conv2d(features, of_features, self.project.bias)
         enlarged = F.interpolate(coarse, colours.shape[-2:], mode="bilinear")

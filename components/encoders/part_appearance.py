@@ -24,8 +24,8 @@ class PartAppearance(nn.Module):
 
     Args:
         num_landmarks: K.
-        features: channels of the pose encoder's first block, an input in addition to the maps; 0
-            replaces them by the image, averaged to the size of the maps, as in the paper.
+        features: channels of the pose encoder's first block, whose output is concatenated with the
+            maps; 0 uses the image instead, averaged to the size of the maps, as in the paper.
         out_channels: D.
         stem_width: width of the first block; 0 for twice the input channels.
         widths: widths of the decoder stages.

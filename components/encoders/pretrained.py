@@ -67,11 +67,12 @@ class Pretrained(BackboneEncoder):
     ) -> None:
         if not layers:
             raise ValueError("layers is empty; name at least one, such as layers=(-1,).")
-        # such a model has a position grid, which is resampled once, when it is built
+        # a fixed-size model has position embeddings, which are resampled once, at construction
         image_size = input_size if fixed_input_size(name) else None
         backbone = load_backbone(name, weights, image_size, layers)
         super().__init__(backbone.requires_grad_(not frozen), frozen)
-        self.input_size, self.amp = input_size, amp
+        self.input_size = input_size
+        self.amp = amp
         self.out_channels = self.backbone.out_channels
         self._settings = f"{name} {self.backbone.layers} {input_size} {self.mean} {self.std}"
         if amp and fast_bfloat16("cpu", backward=False):  # only the host's features are cached
@@ -89,9 +90,9 @@ class Pretrained(BackboneEncoder):
         return _apply(last_layer, self._features(image))
 
     def in_precision(self, precision: str) -> Pretrained | None:
-        """Return a copy for inference with its backbone in a lower precision, if that suits it."""
+        """Return an inference copy with the backbone in ``precision``, or None if unsuitable."""
         converted: Pretrained | None = self._convert_backbone(precision, as_pair(self.input_size))
-        if converted is not None:  # its features must never be cached as those of this one
+        if converted is not None:  # the copy must not share cache entries with the original
             converted._settings = f"{self._settings} {precision}"
             converted._key_memo = (None, "")
         return converted
@@ -102,7 +103,8 @@ class Pretrained(BackboneEncoder):
             shrinks = all(old > new for old, new in zip(image.shape[-2:], size))
             exact = at_least_float32(image)  # a CPU cannot antialias in half precision
             image = F.interpolate(exact, size, mode="bilinear", antialias=shrinks).to(image.dtype)
-        device, image = image.device.type, (image - self.mean) / self.std
+        device = image.device.type
+        image = (image - self.mean) / self.std
         is_mixed = self.amp and fast_bfloat16(
             device, backward=image.requires_grad or not self.frozen
         )
@@ -120,7 +122,7 @@ class Pretrained(BackboneEncoder):
         return cache(partial(self._features_for, cache), key, image, last_layer)
 
     def _features_for(self, cache: FeatureCache, image: Tensor) -> Tensor:
-        """Compute features in the precision of a cache; only a missing entry converts anything."""
+        """Compute features in the cache's precision; the backbone is converted only on a miss."""
         if cache.precision == EXACT or image.dtype != torch.float32:
             return self._features(image)
         return (self.in_precision(cache.precision) or self)._features(image)

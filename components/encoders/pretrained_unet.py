@@ -24,20 +24,20 @@ PROBE_SIZE = (64, 64)
 class PretrainedUNet(BackboneEncoder):
     """Some stages of a backbone -> self-attention on the coarsest -> a narrow upward path.
 
-    It learns subjects that vary much, such as people in photographs, from far fewer images than
-    ``encoders/light_unet`` does. The default is ResNet-18 without its last stage, which holds three
-    quarters of its parameters.
+    This encoder learns highly variable subjects, such as people in photographs, from far fewer
+    images than ``encoders/light_unet``. The default is ResNet-18 without its last stage, which
+    holds three quarters of the parameters.
 
     Args:
         num_landmarks: K.
         name, weights: as in ``encoders/timm_features``; a convolutional network.
         layers: indices of the backbone's stages, the finest first.
-        widths: channels of the upward path at each of them.
-        attention_layers: transformer layers on the coarsest maps, which tell left from right by the
-            whole body. Without any, the network is fully convolutional, as a detector must be.
-        frozen_share: of the backbone's parameters, from its input on, that are not trained. The
-            default spares the backward pass ResNet-18's finest maps. At 1, the backbone also keeps
-            its batch statistics, and a package leaves its weights on the Hub.
+        widths: channels of the upsampling path, one per entry of ``layers``.
+        attention_layers: transformer layers on the coarsest maps, which use whole-body context to
+            tell left from right. With 0, the network is fully convolutional, as a detector must be.
+        frozen_share: fraction of the backbone's parameters to freeze, counted from the input. The
+            default skips the backward pass through ResNet-18's finest maps. At 1, the batch
+            statistics are frozen too, and a package refers to the backbone's weights on the Hub.
 
     Shapes:
         (B, 3, H, W) -> Encoding with maps (B, K, h, w), features (B, widths[0], h, w), at the
@@ -90,7 +90,7 @@ class PretrainedUNet(BackboneEncoder):
         self.head = Conv2d(widths[0], num_landmarks, 3, padding=1)
 
     def in_precision(self, precision: str) -> nn.Module | None:
-        """Return a copy for inference with its backbone in a lower precision, if that suits it."""
+        """Return an inference copy with the backbone in ``precision``, or None if unsuitable."""
         return self._convert_backbone(precision, PROBE_SIZE)
 
     def forward(self, image: Tensor) -> Encoding:

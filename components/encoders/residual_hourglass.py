@@ -21,7 +21,7 @@ class ResidualHourglass(nn.Module):
 
     Args:
         num_landmarks: K.
-        stride: stride of the maps: 4 for 256 pixels, 2 for 128, so that maps have 64.
+        stride: stride of the maps: 4 for 256-pixel images, 2 for 128, so that maps are 64 x 64.
         width: channels of the hourglass; 256 in the paper.
 
     Shapes:
@@ -37,7 +37,8 @@ class ResidualHourglass(nn.Module):
 
     def __init__(self, *, num_landmarks: int, stride: Literal[2, 4] = 2, width: int = 256) -> None:
         super().__init__()
-        in_width, half_width = width // 4, width // 2
+        in_width = width // 4
+        half_width = width // 2
         layers: list[nn.Module] = [
             Conv2d(3, in_width, 6, stride=2, padding=2, bias=False),
             *(nn.BatchNorm2d(in_width), nn.ReLU()),

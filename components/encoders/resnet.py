@@ -18,7 +18,7 @@ class Resnet(nn.Module):
 
     Args:
         width: channels of the first level, doubled at each of the others; 64 in ResNet-18.
-        in_channels: 6 for two images that are compared (``motions/background``).
+        in_channels: input channels; 6 for a concatenated image pair (``motions/background``).
 
     Shapes:
         (B, in_channels, H, W) -> Encoding with maps (B, 8 width, H / 32, W / 32), features
@@ -31,7 +31,8 @@ class Resnet(nn.Module):
     def __init__(self, *, width: int = 64, in_channels: int = 3) -> None:
         super().__init__()
         widths = [width, *(width * 2**i for i in range(4))]
-        self.in_channels, self.out_channels = in_channels, widths[-1]
+        self.in_channels = in_channels
+        self.out_channels = widths[-1]
         self.first = Conv2d(in_channels, width, 7, stride=2, padding=3, bias=False)
         self.norm = nn.BatchNorm2d(width)
         self.levels = nn.Sequential(

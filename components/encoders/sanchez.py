@@ -20,7 +20,7 @@ class Sanchez(nn.Module):
     Range:
         input [0, 1]; output non-negative
     Source: sanchez sec 3
-    Differs: the halving kernels have a side of 3, officially of 4
+    Differs: the strided convolutions have 3x3 kernels; the official ones are 4x4
     """
 
     fills: Ports = (Port("maps", stride=4), "features")

@@ -20,8 +20,8 @@ class StackedHourglass(nn.Module):
         num_landmarks: K.
         stacks: number of hourglasses; 8 in the paper.
         width: channels of every hourglass; 256 in the paper.
-        stride: stride of the maps: 4 for 256 pixels, as in the paper, 2 for 128, so that maps
-            have 64.
+        stride: stride of the maps: 4 for 256-pixel images, as in the paper, 2 for 128, so that maps
+            are 64 x 64.
         depth: how often each hourglass halves its maps.
 
     Shapes:
@@ -46,7 +46,8 @@ class StackedHourglass(nn.Module):
         depth: int = 4,
     ) -> None:
         super().__init__()
-        stem_width, half_width = width // 4, width // 2
+        stem_width = width // 4
+        half_width = width // 2
         self.trunk = nn.Sequential(
             Conv2d(3, stem_width, 7, stride=2, padding=3, bias=False),
             *(nn.BatchNorm2d(stem_width), nn.ReLU()),
@@ -70,12 +71,13 @@ class StackedHourglass(nn.Module):
 
     @staticmethod
     def derive_arguments(sizes: Sizes) -> dict[str, Any]:
-        """Suit the size of the images."""
+        """Fit the hourglasses' depth and stride to the image size."""
         arguments = fit_hourglass(sizes)
         return {**arguments, "stride": max(arguments["stride"], 2)} if arguments else {}
 
     def forward(self, image: Tensor) -> Encoding:
-        x, heatmaps = self.trunk(2 * image - 1), []
+        x = self.trunk(2 * image - 1)
+        heatmaps = []
         for index, (hourglass, head) in enumerate(zip(self.hourglasses, self.heads)):
             features = hourglass(x)
             heatmaps.append(head(features))

@@ -40,7 +40,7 @@ class Stem(nn.Module):
         out_channels: channels of the map; 8 * width in the papers.
         width: channels of the first level; 32 in the papers.
         norm: normalisation of every convolution but the last.
-        in_channels: those of a drawn pose of several maps; None for what ``takes`` says.
+        in_channels: input channels, for a drawn pose with several maps; None follows ``takes``.
 
     Shapes:
         (B, 3 or 1, H, W) -> Encoding with maps (B, out_channels, H/8, W/8), features of that size

@@ -10,13 +10,13 @@ from registry.contract import Encoding
 from registry.ports import Port, Ports
 from registry.roles import ENCODERS
 
-PADDING_PX = 22  # what the unpadded convolutions remove from each side
-LAST_MARGIN = 2  # what the last of them removes, in pixels of the maps
+PADDING_PX = 22  # input pixels that the unpadded convolutions remove from each side
+LAST_MARGIN = 2  # heatmap pixels that the last convolution removes from each side
 
 
 @ENCODERS.register_module("encoders/thewlis")
 class Thewlis(nn.Module):
-    """5x5 convolutions without padding; batch norm and ReLU between them, and first a pooling.
+    """Unpadded 5x5 convolutions with batch norm and ReLU, and max pooling after the first.
 
     Args:
         num_landmarks: K.

@@ -26,13 +26,13 @@ class TimmFeatures(BackboneEncoder):
             or one of another library: ``torchvision:resnet18``,
             ``transformers:microsoft/resnet-50``.
         weights: the library's name (``timm``, ``torchvision``, ``transformers``) downloads its
-            pretrained ones once, and so does ``hf:OWNER/REPO[@REVISION]`` from that Hub
-            repository; a ``.safetensors`` or ``.pth`` file of the whole model as that library
+            pretrained weights once; ``hf:OWNER/REPO[@REVISION]`` downloads them from that Hub
+            repository; a ``.safetensors`` or ``.pth`` file must hold the whole model as the library
             saves it; ``random`` trains from scratch.
         frozen: never train the backbone or update its batch statistics.
         width: channels of the head and of ``features``.
-        image_size: size of the images, a multiple of the patch size, for transformers, whose
-            position grid it fixes; None for convolutional networks, which accept any.
+        image_size: input size of a transformer, which fixes its position embeddings; a multiple of
+            the patch size. None for convolutional networks, which accept any size.
 
     Shapes:
         (B, 3, H, W) -> Encoding with maps (B, K, H/2, W/2), features (B, width, H/2, W/2)
@@ -65,7 +65,7 @@ class TimmFeatures(BackboneEncoder):
 
     @staticmethod
     def derive_arguments(sizes: Sizes) -> dict[str, Any]:
-        """Give a transformer the size of the images."""
+        """Set ``image_size`` for a backbone that needs a fixed input size."""
         takes_one_size = fixed_input_size(sizes.arguments["name"]) is not None
         return {"image_size": as_size(sizes.image_size)} if takes_one_size else {}
 

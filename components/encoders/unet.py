@@ -23,10 +23,10 @@ class UNet(nn.Module):
         stem_width: width of the first convolution, a quarter of its block's output; 6 in the
             official code.
         widths: widths of the decoder stages.
-        down_widths: widths of the downsampling modules of one convolution and a pooling, (64, 128,
-            256, 512), for the U-Net of the paper's text; None for that of the official code, set by
-            ``stem_width``.
-        out_channels: the usual name of ``num_landmarks``, for maps that are no landmarks.
+        down_widths: widths of the downsampling modules (one convolution and a pooling each):
+            (64, 128, 256, 512) gives the U-Net of the paper's text. None gives that of the official
+            code, sized by ``stem_width``.
+        out_channels: alternative to ``num_landmarks``, for maps that are not landmark heatmaps.
 
     Shapes:
         (B, 3, H, W) -> Encoding with maps (B, K, H/2, W/2), features (B, 4 stem_width, H/2, W/2) of
@@ -56,7 +56,7 @@ class UNet(nn.Module):
 
     @staticmethod
     def derive_arguments(sizes: Sizes) -> dict[str, Any]:
-        """Leave the number of maps to ``out_channels``, if that is given."""
+        """Unset ``num_landmarks`` if ``out_channels`` is given."""
         return {"num_landmarks": None} if sizes.arguments["out_channels"] else {}
 
     def forward(self, image: Tensor) -> Encoding:
