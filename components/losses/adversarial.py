@@ -17,7 +17,8 @@ class Adversarial(nn.Module):
         scores: field of the outputs that holds the critic's scores: ``pose_critic``,
             ``image_critic``, ``scene_critic``, or ``extra.NAME``.
         weight: loss weight; 10 in KeypointGAN, 1 in the factorized model.
-        target: 1, the score of real samples; 0.5 so that the critic cannot tell (DRNET).
+        target: the score to aim for: 1 is that of real samples; 0.5 makes the critic maximally
+            uncertain (DRNET).
         reduction: reduction over scales; the factorized model takes their sum.
 
     Source: keypointgan eq 6; factorized sec D; drnet sec 3
@@ -34,7 +35,9 @@ class Adversarial(nn.Module):
         reduction: Literal["mean", "sum"] = "mean",
     ) -> None:
         super().__init__()
-        self.scores, self.weight, self.reduction = scores, weight, reduction
+        self.scores = scores
+        self.weight = weight
+        self.reduction = reduction
         self.target = target
         self.reads = (scores,)
 

@@ -10,7 +10,7 @@ from components.ops.pixel_coordinates import from_pixel, to_pixel
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
-WINDOW_RADIUS_STD = 5  # a millionth of a Gaussian's mass lies beyond it
+WINDOW_RADIUS_STD = 5  # about a millionth of a Gaussian's mass lies beyond this radius
 
 
 @LOSSES.register_module("losses/annotated")
@@ -21,9 +21,10 @@ class Annotated(nn.Module):
 
     Args:
         weight: loss weight.
-        deviation: standard deviation of the target; the image is 2 wide.
+        deviation: standard deviation of the target, in normalized coordinates.
         earlier_weight: factor on the losses of the earlier stages.
-        earlier_deviation: their ``deviation``; None for the same.
+        earlier_deviation: standard deviation of the earlier stages' target; None uses
+            ``deviation``.
 
     Shapes:
         outputs.landmarks.prob (B, K, h, w), batch.keypoints (B, K, 2), batch.visible (B, K)
@@ -42,13 +43,16 @@ class Annotated(nn.Module):
         earlier_deviation: float | None = None,
     ) -> None:
         super().__init__()
-        self.weight, self.deviation = weight, deviation
-        self.earlier_weight, self.earlier_deviation = earlier_weight, earlier_deviation
+        self.weight = weight
+        self.deviation = deviation
+        self.earlier_weight = earlier_weight
+        self.earlier_deviation = earlier_deviation
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         stages = (need(outputs, "landmarks"), *(outputs.earlier_landmarks or ()))
         maps = [at_least_float32(need(stage, "prob")) for stage in stages]
-        xy, visible = need(batch, "keypoints"), need(batch, "visible")
+        xy = need(batch, "keypoints")
+        visible = need(batch, "visible")
         if xy.shape[1] != maps[0].shape[1]:
             raise ValueError(
                 f"losses/annotated: {maps[0].shape[1]} landmarks, but {xy.shape[1]} annotated "
@@ -80,7 +84,7 @@ def heatmap_cross_entropy(prob: Tensor, xy: Tensor, deviation: float) -> Tensor:
 
 
 def _gaussian_1d(centers: Tensor, size: int, deviation: float) -> tuple[Tensor, Tensor]:
-    """Return the pixels (B, K, n) of an axis around centers (B, K), and weights of sum 1."""
+    """Return the pixel indices (B, K, n) around centers (B, K), and weights that sum to 1."""
     nearest = to_pixel(centers, size).round().clamp(0, size - 1).long()
     pixels = around(nearest, min(math.ceil(WINDOW_RADIUS_STD * deviation * size / 2), size - 1))
     z_scores = (from_pixel(pixels.to(centers), size) - centers[..., None]) / deviation

@@ -1,4 +1,4 @@
-"""BKinD's reconstruction loss: VGG features whose errors are brought to one scale by constants."""
+"""BKinD's reconstruction loss: VGG feature errors, each normalised by its typical size."""
 
 from collections.abc import Sequence
 
@@ -16,15 +16,15 @@ from registry.roles import LOSSES
 class BalancedFeatures(nn.Module):
     """Sum over taps of e / (0.99 c + 0.01 e), e the mean squared difference of VGG19's features.
 
-    It is multiplied by ``batch.weight``, if any, before the mean; that mask is resized bilinearly
-    to each tap. Gradients also flow through the divisor, so a tap counts less where its error is
-    large.
+    The squared difference is multiplied by ``batch.weight``, if any, before the mean; that mask is
+    resized bilinearly to each tap (feature layer). Gradients also flow through the divisor, so a
+    tap with a large error is weighted less.
 
     Args:
         weights: VGG19 weights: ``torchvision`` (downloads once), a file, or ``random`` for runs and
             tests without a download, as in ``losses/perceptual``.
         name, feature_scale: a model of timm in place of the VGG, as in ``losses/perceptual``.
-        taps: ``input`` and convolutions, after their ReLU.
+        taps: layers to compare: ``input``, or names of convolutions, read after their ReLU.
         layer_scales: c, the typical error of each tap.
         width: channels of the first convolution, 64 in VGG; others only with random filters.
         weight: loss weight.
@@ -32,7 +32,7 @@ class BalancedFeatures(nn.Module):
     Shapes:
         outputs.render and batch.target (B, 3, H, W) in [0, 1] -> scalar
     Range:
-        VGG sees the images in [0, 2], as ``transforms/difference_target`` made them from [0, 2]
+        VGG receives the images in [0, 2], the original range of ``transforms/difference_target``
 
     Raises:
         ConfigError: weights are unavailable; random ones are never a fallback.
@@ -84,7 +84,7 @@ class BalancedFeatures(nn.Module):
 
 
 def _masked_error(a: Tensor, b: Tensor, mask: Tensor | None) -> Tensor:
-    if mask is not None:  # mean_error would take the nearest pixels, as IMM does
+    if mask is not None:  # mean_error would resize by nearest neighbour, as IMM does
         mask = F.interpolate(at_least_float32(mask), a.shape[-2:], mode="bilinear")
     return mean_error(a, b, mask, "l2")
 

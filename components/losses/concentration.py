@@ -36,6 +36,6 @@ class Concentration(nn.Module):
         landmarks = need(outputs, "landmarks")
         prob = need(landmarks, "prob")
         _, cov = moments(prob)
-        variances = cov.diagonal(dim1=-2, dim2=-1) / 4  # the image is 2 wide
+        variances = cov.diagonal(dim1=-2, dim2=-1) / 4  # from normalized coordinates to image sides
         variance = isotropic_variance(variances, aspect_ratio(prob))
         return self.weight * 2 * math.pi * math.e * variance.sum(dim=-1).mean()

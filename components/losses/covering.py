@@ -15,16 +15,16 @@ from registry.roles import LOSSES
 class Covering(nn.Module):
     """weight * mean over foreground pixels z of min(``max_sq_distance``, min_k |z - p_k|^2).
 
-    That is the error of k-means whose centres are the landmarks. Reconstruction alone leaves
-    several landmarks at one position and none on ears and legs, since small parts add little to its
-    error.
+    This is the k-means objective, with the landmarks as centres. Reconstruction alone leaves
+    several landmarks at one position and none on ears and legs, since small parts add little to the
+    reconstruction error.
 
     Args:
         weight: loss weight.
         temperature: temperature of the soft minimum, in squared distance, so that a landmark is
             also attracted by pixels that are slightly nearer to another one.
-        max_sq_distance: squared distance beyond which a pixel attracts no landmark: a shadow, or
-            another animal.
+        max_sq_distance: squared distance beyond which a pixel attracts no landmark, so that a
+            shadow or another animal is ignored.
 
     Shapes:
         outputs.landmarks.xy (B, K, 2), batch.target, batch.scene (B, 3, H, W) -> scalar
@@ -37,7 +37,9 @@ class Covering(nn.Module):
         self, *, weight: float = 3.0, temperature: float = 0.003, max_sq_distance: float = 0.1
     ) -> None:
         super().__init__()
-        self.weight, self.temperature, self.max_sq_distance = weight, temperature, max_sq_distance
+        self.weight = weight
+        self.temperature = temperature
+        self.max_sq_distance = max_sq_distance
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         xy = at_least_float32(need(outputs, "landmarks").xy)

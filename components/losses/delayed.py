@@ -14,7 +14,7 @@ class Delayed(nn.Module):
 
     Args:
         loss: the wrapped loss.
-        start: the first step in which it counts; steps begin with 1.
+        start: first training step at which ``loss`` is applied; steps count from 1.
         weight: loss weight.
 
     Source: bkind sec 3
@@ -25,7 +25,8 @@ class Delayed(nn.Module):
     def __init__(self, *, loss: Loss, start: int, weight: float = 1.0) -> None:
         super().__init__()
         self.weight = weight
-        self.loss, self.reads = loss, loss.reads
+        self.loss = loss
+        self.reads = loss.reads
         self.warmup = Warmup(start)
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:

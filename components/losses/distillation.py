@@ -12,14 +12,14 @@ from registry.roles import LOSSES
 class Distillation(nn.Module):
     """weight * mean over landmarks of (cross-entropy with a Gaussian + position * L1 distance).
 
-    The cross-entropy teaches quickly where a landmark is, and the distance makes the mean of the
-    map exact. Landmarks that augmentation has moved out of the image are left out.
+    The cross-entropy quickly teaches a landmark's rough position, and the distance makes the
+    heatmap's mean precise. Landmarks that augmentation has moved out of the image are ignored.
 
     Args:
         weight: loss weight.
-        deviation: standard deviation of the Gaussian at the teacher's landmark; the image is 2
-            wide.
-        position: weight of the distance, the sum over x and y.
+        deviation: standard deviation of the Gaussian at the teacher's landmark, in normalized
+            coordinates.
+        position: weight of the L1 distance, which is summed over x and y.
 
     Shapes:
         outputs.landmarks with xy (B, K, 2) and prob (B, K, h, w), outputs.teacher_landmarks.xy
@@ -33,7 +33,9 @@ class Distillation(nn.Module):
         self, *, weight: float = 1.0, deviation: float = 0.04, position: float = 10.0
     ) -> None:
         super().__init__()
-        self.weight, self.deviation, self.position = weight, deviation, position
+        self.weight = weight
+        self.deviation = deviation
+        self.position = position
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         student = need(outputs, "landmarks")

@@ -14,8 +14,8 @@ class Diversity(nn.Module):
 
     Args:
         weight: loss weight.
-        patch: side of the patches in pixels of the maps; they do not overlap. Landmarks are pushed
-            out of each other's patch.
+        patch: side of the non-overlapping patches, in heatmap pixels. Landmarks are pushed out of
+            each other's patch.
         both_views: add the same term for the second view.
 
     Shapes:
@@ -29,7 +29,8 @@ class Diversity(nn.Module):
 
     def __init__(self, *, weight: float = 1.0, patch: int = 4, both_views: bool = False) -> None:
         super().__init__()
-        self.weight, self.patch = weight, patch
+        self.weight = weight
+        self.patch = patch
         self._both_views = both_views
         if both_views:
             self.reads = (*self.reads, "warped_landmarks", "batch.warp")

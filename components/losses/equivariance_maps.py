@@ -18,7 +18,7 @@ class EquivarianceMaps(nn.Module):
 
     G and G' are Gaussians of height 1 drawn at the landmarks of the driving image and of its warped
     view, W is the warp of the image. G is detached: the view's landmarks follow the image's.
-    Unlike ``losses/equivariance_points``, it does not pull at landmarks that are far off.
+    Unlike ``losses/equivariance_points``, this loss has no gradient for widely separated landmarks.
 
     Args:
         size: side of the maps; half of the image's in the official code.
@@ -42,12 +42,15 @@ class EquivarianceMaps(nn.Module):
         grid: Grid = "half_pixel",
     ) -> None:
         super().__init__()
-        self.size, self.variance, self.grid = size, variance, grid
+        self.size = size
+        self.variance = variance
+        self.grid = grid
         self.weight = weight / (2 * math.pi * variance)
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         view = need(outputs, "warped_landmarks")
         spline = need(batch, "warp")
-        size, xy = (self.size, self.size), need(outputs, "landmarks").xy.detach()
+        size = (self.size, self.size)
+        xy = need(outputs, "landmarks").xy.detach()
         target = warp(draw_round(xy, self.variance, size, self.grid), spline.grid(*size))
         return self.weight * F.mse_loss(draw_round(view.xy, self.variance, size, self.grid), target)

@@ -21,7 +21,8 @@ class EquivariancePoints(nn.Module):
         weight: loss weight.
         distance: ``l1`` in FOMM; ``l2`` in Zhang et al., with a weight of 10 000 on the sum over
             landmarks in the official code.
-        optional: be zero if the transforms make no second view, instead of refusing the config.
+        optional: if True, the loss is 0 when the transforms make no second view; if False, such a
+            config is an error.
 
     Source: fomm sec 3.3; zhang sec 3
     """
@@ -32,7 +33,9 @@ class EquivariancePoints(nn.Module):
         self, *, weight: float = 10.0, distance: Literal["l1", "l2"] = "l1", optional: bool = False
     ) -> None:
         super().__init__()
-        self.weight, self.distance, self.optional = weight, distance, optional
+        self.weight = weight
+        self.distance = distance
+        self.optional = optional
         if optional:
             self.reads = ("landmarks",)
 

@@ -10,25 +10,27 @@ from components.training.decode_features import SOURCE_FEATURES
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
-MIN_MOTION = 0.2  # against the body, in an image that is 2 wide; more than a diagonal patch
+MIN_MOTION = 0.2  # relative to the body, in normalized coordinates; exceeds a patch's diagonal
 
 
 @LOSSES.register_module("losses/feature_reconstruction")
 class FeatureReconstruction(nn.Module):
     """weight * mean over images of the weighted mean of (decoded features - features)^2.
 
-    A patch counts with its probability of being foreground, and otherwise with ``background``. Each
-    image counts the same, however small its object is.
+    A patch is weighted by its foreground probability p as p + ``background`` (1 - p). All images
+    have equal weight, however small the object is.
 
     Args:
         weight: loss weight.
         background: weight of a background patch; above 0, landmarks also outline the object.
-        moving: further weight of a patch that has moved against the body since the source. It draws
-            landmarks to small parts that move, such as hands, and needs a ``feature_decoder``.
-        unusual: further weight of a patch, in proportion to how much it differs from the same place
-            in the batch's other images. It does the same for subjects that are cropped alike.
-        changed: the same for its difference from the source, which may be as close as the next
-            frame. It needs the pipeline's ``pairs``.
+        moving: extra weight of a patch that has moved relative to the body since the source. It
+            attracts landmarks to small moving parts, such as hands, and needs a
+            ``feature_decoder``.
+        unusual: extra weight of a patch, in proportion to its difference from the batch mean at
+            that position. It attracts landmarks to small moving parts of subjects that are cropped
+            alike.
+        changed: extra weight of a patch, in proportion to its difference from the source, which may
+            be as close as the next frame. It needs the pipeline's ``pairs``.
 
     Shapes:
         outputs.decoded_features, outputs.features (B, D, h, w), outputs.foreground (B, 1, h, w)
@@ -48,7 +50,9 @@ class FeatureReconstruction(nn.Module):
         changed: float = 0.0,
     ) -> None:
         super().__init__()
-        self.weight, self.background, self.moving = weight, background, moving
+        self.weight = weight
+        self.background = background
+        self.moving = moving
         self._unusual = unusual
         self._changed = changed
         if moving or changed:
@@ -58,7 +62,7 @@ class FeatureReconstruction(nn.Module):
         decoded, target, foreground, *source = (
             at_least_float32(need(outputs, name)) for name in self.reads
         )
-        # these go backward in one pass over the features, and keep their gradient channels-last
+        # this form needs one backward pass over the features, and keeps the gradient channels-last
         squares = F.mse_loss(decoded.movedim(1, -1), target.movedim(1, -1), reduction="none")
         error = squares.sum(dim=-1)[:, None] / target.shape[1]
         weights = foreground + self.background * (1 - foreground)
@@ -76,9 +80,9 @@ class FeatureReconstruction(nn.Module):
 
 @torch.no_grad()
 def find_unusual(features: Tensor, foreground: Tensor) -> Tensor:
-    """Return each patch's squared distance from the batch's mean there.
+    """Return each patch's squared distance from the batch mean at the same position.
 
-    The mean feature of each subject is taken away first, since it tells only who is shown.
+    Each subject's mean feature is subtracted first, since it encodes only identity.
 
     Shapes:
         (B, D, h, w), (B, 1, h, w) -> (B, 1, h, w) with a mean of 1; 0 if B is 1

@@ -19,10 +19,10 @@ from registry.roles import LOSSES
 class FlowAgreement(nn.Module):
     """weight * sum over landmarks of |W_k (flow of the render - flow of the driving image)|_1.
 
-    Both flows lead to the source image; W_k is a Gaussian window around driving landmark k with sum
-    1, and passes no gradient to it. The driving image's flow is ``batch.flow``; the render's is
-    estimated by a network, or is the motion field that produced it. The latter is the paper's
-    phi(u_t+1, u_t), and needs neither weights nor extra time.
+    Both flows point to the source image. W_k is a Gaussian window of sum 1 around driving landmark
+    k, and passes no gradient to the landmark. The driving image's flow is ``batch.flow``. The
+    render's flow is either estimated by a network, or is the motion field that produced the render.
+    The motion field is the paper's phi(u_t+1, u_t), and needs neither weights nor extra time.
 
     Args:
         weights: weights of the estimator: ``torchvision`` (downloads once), a file (``.pth`` or
@@ -31,7 +31,7 @@ class FlowAgreement(nn.Module):
         network: ``raft_small`` or ``raft_large``.
         updates: refinement steps of the estimator.
         weight: loss weight.
-        variance: variance of the window; that of FOMM's drawn landmarks.
+        variance: variance of the window; the default equals that of FOMM's drawn landmarks.
         warmup: training steps over which the loss weight rises to ``weight``.
 
     Raises:
@@ -55,7 +55,8 @@ class FlowAgreement(nn.Module):
     ) -> None:
         super().__init__()
         self.raft = Raft(network, weights, updates) if weights else None
-        self.weight, self.variance = weight, variance
+        self.weight = weight
+        self.variance = variance
         flow_inputs = ("render", "batch.source") if weights else ("motion",)
         self.reads = ("landmarks", "batch.flow", *flow_inputs)
         self.warmup = Warmup(warmup)
@@ -79,6 +80,6 @@ class FlowAgreement(nn.Module):
         motion = need(outputs, "motion")
         grid = at_least_float32(motion.grid)
         height, width = grid.shape[1:3]
-        # the identity of the sampler, whatever grid the landmarks use
+        # the sampler's identity grid, regardless of the landmarks' grid convention
         identity = plane(height, width, "half_pixel", grid)
         return (grid - identity).movedim(-1, 1)

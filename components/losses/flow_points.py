@@ -11,9 +11,9 @@ from components.ops.image.rescale import resize
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES, MOTIONS
 
-EPSILON = 1e-5  # under the root of a distance, whose gradient would be infinite at 0
-MAX_FLOW_SIDE = 96  # larger images are reduced for the loss's own estimate of the flow
-MAX_ROUND_TRIP = 0.04  # 2 % of the image; flow that does not lead back so close is wrong
+EPSILON = 1e-5  # keeps the gradient of the square root finite at distance 0
+MAX_FLOW_SIDE = 96  # larger images are downsampled before the loss estimates their flow
+MAX_ROUND_TRIP = 0.04  # maximum forward-backward error of reliable flow; 2 % of the image side
 
 
 @LOSSES.register_module("losses/flow_points")
@@ -25,19 +25,18 @@ class FlowPoints(nn.Module):
     fixes the distance of the points, and p must not drift to a position where the flow suits p'.
 
     Any method that finds landmarks in pairs of frames can add this loss. Unless
-    ``datasets/flow_pairs`` supplies the flow, it is estimated in each step, on the CPU and in both
-    directions, and a landmark counts only where these agree. That works best on frames that are
-    close, as with ``data.train.pair_range=(1,4)``.
+    ``datasets/flow_pairs`` supplies the flow, forward and backward flow are estimated on the CPU in
+    each step, and a landmark counts only where the two are consistent. The estimate works best on
+    nearby frames, as with ``data.train.pair_range=(1,4)``.
 
     Args:
         weight: loss weight.
         variance: variance of the window, as for FOMM's drawn landmarks; a standard deviation of 0.1
             is 3 of 64 pixels: most of a limb's width, enough to average noise but not other limbs.
         warmup: training steps over which the loss weight rises to ``weight``: landmarks are
-            meaningless at first, and collapsing to still points is the easy way to follow small
-            flow.
-        squared: if false, the distance itself. It also corrects small errors, and is less
-            sensitive to wrong flow.
+            meaningless at first, and could match small flow by collapsing to static points.
+        squared: if False, use the Euclidean distance instead of its square. The distance also
+            corrects small errors, and is less sensitive to wrong flow.
 
     Source: lee eq 6; lee sec 1.1
     Differs: the paper compares images inside windows; this form, from the official code of Zhang et
@@ -73,7 +72,7 @@ class FlowPoints(nn.Module):
 
 @torch.no_grad()
 def _estimate_movement(batch: Batch, points: Tensor, variance: float) -> tuple[Tensor, Tensor]:
-    """Return how points (B, K, 2) move from driving to source, and whether that is sure (B, K)."""
+    """Return the driving-to-source flow at points (B, K, 2), and whether it is reliable (B, K)."""
     driving = need(batch, "driving")
     scale = min(MAX_FLOW_SIDE / min(driving.shape[-2:]), 1)
     size = [round(scale * side) for side in driving.shape[-2:]]

@@ -17,7 +17,7 @@ class FlowStrength(nn.Module):
     towards stronger flow. A pair without motion contributes nothing.
 
     Args:
-        weight: loss weight; lengths are in normalized units, of which the image is 2 wide.
+        weight: loss weight; flow lengths are in normalized coordinates.
         variance: variance of the window. Only flow inside the window attracts a landmark.
 
     Shapes:
@@ -30,7 +30,8 @@ class FlowStrength(nn.Module):
 
     def __init__(self, *, weight: float = 1.0, variance: float = 0.04) -> None:
         super().__init__()
-        self.weight, self.variance = weight, variance
+        self.weight = weight
+        self.variance = variance
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         points = need(outputs, "landmarks").xy

@@ -1,4 +1,4 @@
-"""Teach the drawn mask from the foreground that pretrained features show."""
+"""Supervise the predicted mask with the foreground estimated from pretrained features."""
 
 from typing import Literal
 
@@ -15,11 +15,13 @@ from registry.roles import LOSSES
 class ForegroundMask(nn.Module):
     """weight * cross-entropy of the mask and the encoder's foreground, enlarged to its size.
 
-    Unlike ``losses/layers``, it needs no still background, and covers what never moves.
+    Unlike ``losses/layers``, this loss needs no static background, and covers parts that never
+    move.
 
     Args:
         weight: loss weight.
-        target: ``finder_mask`` takes the masks of a prepared set instead, in frames that have one.
+        target: ``foreground`` uses the encoder's foreground; ``finder_mask`` uses the masks of a
+            prepared set, and ignores frames without a mask.
 
     Shapes:
         outputs.layers.mask (B, 1, H, W), outputs.foreground (B, 1, h, w) -> scalar
@@ -32,7 +34,8 @@ class ForegroundMask(nn.Module):
         self, *, weight: float = 1.0, target: Literal["foreground", "finder_mask"] = "foreground"
     ) -> None:
         super().__init__()
-        self.weight, self.target = weight, target
+        self.weight = weight
+        self.target = target
         if target == "finder_mask":
             self.reads = ("layers.mask", "batch.finder_mask")
 

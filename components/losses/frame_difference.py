@@ -14,10 +14,10 @@ from registry.roles import LOSSES
 class FrameDifference(nn.Module):
     """weight * mean of (y + 1)^2 at still pixels and ``moving_weight`` * (y - 1)^2 at the others.
 
-    The pose image y must be blank where source and target agree. Reconstruction teaches the encoder
-    where the subject is only after the decoder has learned to draw it; this loss does so from the
-    first step. It needs a fixed camera or a finder's masks, outside which all counts as still. A
-    pair contributes 0 if more than half of its pixels differ, or none.
+    The pose image y must be blank where source and target agree. Reconstruction localises the
+    subject only after the decoder has learned to render it; this loss does so from the first step.
+    It needs a fixed camera or a finder's masks; pixels outside these masks count as still. A pair
+    contributes 0 if no pixels or more than half of them differ.
 
     Args:
         weight: loss weight.
@@ -39,7 +39,9 @@ class FrameDifference(nn.Module):
         self, *, weight: float = 1.0, moving_weight: float = 0.1, threshold: float = 0.05
     ) -> None:
         super().__init__()
-        self.weight, self.moving_weight, self.threshold = weight, moving_weight, threshold
+        self.weight = weight
+        self.moving_weight = moving_weight
+        self.threshold = threshold
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         y = at_least_float32(need(outputs, "pose_image", "encoders/image_to_skeleton"))

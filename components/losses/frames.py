@@ -11,7 +11,7 @@ from registry.roles import LOSSES
 
 @LOSSES.register_module("losses/frames")
 class Frames(nn.Module):
-    """weight * mean (predicted - true)^2 over pixels and frames, or with ``l1`` their distance.
+    """weight * mean squared (``l2``) or absolute (``l1``) error over pixels and frames.
 
     Args:
         weight: loss weight.
@@ -26,7 +26,8 @@ class Frames(nn.Module):
 
     def __init__(self, *, weight: float = 1.0, distance: Literal["l1", "l2"] = "l2") -> None:
         super().__init__()
-        self.weight, self.distance = weight, distance
+        self.weight = weight
+        self.distance = distance
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         predicted = at_least_float32(need(outputs, "frames", "pipelines/next_frames"))

@@ -15,15 +15,16 @@ from registry.roles import LOSSES
 class Hidden(nn.Module):
     """weight * mean over keypoints of how peaked the map of a hidden keypoint is.
 
-    A keypoint is hidden if it lies outside the image or has no label. Without this loss its map is
-    never trained, and has a sharp peak on something else. The measure is the Renyi divergence of
-    order 2 from the uniform map, which lowers the peaks and hardly reorders them.
+    A keypoint is hidden if it lies outside the image or has no label. Without this loss, its
+    heatmap is never trained, and peaks sharply at a wrong position. Peakedness is the Renyi
+    divergence of order 2 from the uniform map; minimising it lowers the peaks but barely changes
+    their ranking.
 
     Args:
         weight: loss weight.
-        probabilities: for each keypoint, how likely a missing label means that it is hidden, rather
+        probabilities: for each keypoint, the probability that a missing label means hidden rather
             than unknown; 1 for all if empty.
-        skip_unlabelled: leave out images without any label, such as those that teach only a mask.
+        skip_unlabelled: ignore images without any label, such as those that supervise only a mask.
 
     Shapes:
         outputs.landmarks.prob (B, K, h, w), batch.keypoints (B, K, 2), batch.visible (B, K)
@@ -41,12 +42,14 @@ class Hidden(nn.Module):
         skip_unlabelled: bool = False,
     ) -> None:
         super().__init__()
-        self.weight, self.probabilities = weight, tuple(probabilities)
+        self.weight = weight
+        self.probabilities = tuple(probabilities)
         self.skip_unlabelled = skip_unlabelled
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         prob = at_least_float32(need(need(outputs, "landmarks"), "prob"))
-        xy, visible = need(batch, "keypoints"), need(batch, "visible")
+        xy = need(batch, "keypoints")
+        visible = need(batch, "visible")
         if len(self.probabilities) not in (0, prob.shape[1]):
             raise ValueError(
                 f"losses/hidden: {len(self.probabilities)} probabilities, but {prob.shape[1]} "

@@ -23,7 +23,7 @@ class LandmarkFeatures(nn.Module):
             tests without a download, as in ``losses/perceptual``.
         name: a model of timm in place of the VGG, with its ``weights`` and ``taps``.
         taps: convolutions to compare, after their ReLU; by default FOMM's.
-        variance: variance of the window; that of FOMM's drawn landmarks.
+        variance: variance of the window; the default equals that of FOMM's drawn landmarks.
         weight: loss weight.
         width: channels of the first convolution, 64 in VGG; others only with random filters.
 
@@ -57,7 +57,8 @@ class LandmarkFeatures(nn.Module):
         self.vgg = Perceptual(
             weights=weights, name=name, taps=taps, relu=True, tap_weights=ones, width=width
         )
-        self.variance, self.weight = variance, weight
+        self.variance = variance
+        self.weight = weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         points = need(outputs, "landmarks").xy.detach()

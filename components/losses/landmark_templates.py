@@ -15,29 +15,33 @@ from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
 TEMPLATE_SIZE = 12  # cells along a side
-TEMPLATE_RADIUS = 3.0  # in deviations
-BACKGROUND_LOGIT = -3.0  # no patch counts much beyond 2.5 deviations
+TEMPLATE_RADIUS = 3.0  # in multiples of deviation
+BACKGROUND_LOGIT = -3.0  # a template has little weight beyond 2.5 standard deviations
 TEMPLATE_GAIN = 4.0  # lets the templates learn faster than the networks
-MIN_VARIANCE = 1e-4  # of an image's features
-MIN_POWER = 0.2  # of a position's features, relative to its image; plain areas must stay faint
-PROBE_SIZE = 64  # of the image from which the backbone's channels are counted
+MIN_VARIANCE = 1e-4  # added to the variance of an image's features
+# added to a position's feature power, relative to the image's, so plain areas stay faint
+MIN_POWER = 0.2
+PROBE_SIZE = 64  # side of the dummy image used to count the backbone's channels
 
 
 @LOSSES.register_module("losses/landmark_templates")
 class LandmarkTemplates(nn.Module):
-    """weight * the error of rebuilding pretrained features from one learned patch per landmark.
+    """weight * error of reconstructing pretrained features from a learned template per landmark.
 
-    Each patch is pasted where its landmark lies, and nearer patches count more. A decoder can read
-    lighting or hair from small shifts of the landmarks, which makes them imprecise. These patches
-    cannot, so the error is least where each landmark lies exactly on its part. This suits subjects
-    that are upright and of one size, such as cropped faces. It respects ``batch.weight``.
+    Each template is pasted at its landmark, and nearer templates have more weight. A decoder can
+    read lighting or hair from small shifts of the landmarks, which makes the landmarks imprecise.
+    Templates cannot, so the error is lowest when each landmark lies exactly on its part. The loss
+    suits upright subjects of constant size, such as cropped faces. Errors are multiplied by
+    ``batch.weight``, if any.
 
     Args:
         num_landmarks: K.
         name: a model of timm.
         weights: ``timm``, ``hf:OWNER/REPO[@REVISION]`` (both download once), a file, or ``random``.
-        layers: its stages, from 0. The errors of their normalized features are summed.
-        deviation: of the Gaussian by which a patch counts; the image is 2 wide.
+        layers: indices of the backbone's stages, from 0. The errors of their normalized features
+            are summed.
+        deviation: standard deviation of the Gaussian that weights a template, in normalized
+            coordinates.
         weight: loss weight.
 
     Shapes:
@@ -65,10 +69,11 @@ class LandmarkTemplates(nn.Module):
         super().__init__()
         if not deviation > 0:
             raise ValueError(f"deviation={deviation} must be above 0, such as 0.2.")
-        self.deviation, self.weight = deviation, weight
+        self.deviation = deviation
+        self.weight = weight
         self.backbone = FrozenBackbone(name, weights, layers)
         stages = self.backbone(torch.zeros(1, 3, PROBE_SIZE, PROBE_SIZE))
-        # flat, since Muon would take four axes for a kernel
+        # flattened, since Muon would treat a 4D tensor as a convolution kernel
         self.templates = nn.ParameterList(
             torch.zeros(num_landmarks, each.shape[1], TEMPLATE_SIZE**2) for each in stages
         )
@@ -103,7 +108,7 @@ class LandmarkTemplates(nn.Module):
 
 
 def _normalize(features: Tensor) -> Tensor:
-    """Return features (B, C, h, w) without their image's mean, and of similar length everywhere."""
+    """Subtract each image's mean from features (B, C, h, w), and softly normalise their length."""
     features = at_least_float32(features)
     centred = features - features.mean(dim=(2, 3), keepdim=True)
     power = centred.square().mean(dim=1, keepdim=True)

@@ -14,17 +14,16 @@ class Layers(nn.Module):
     """Compare each layer with a pseudo-label derived from the clip's background.
 
     The foreground is the finder's mask, or else the pixels that differ from the clip's background.
-    On it, the target of the mask is
-    1 and that of the foreground layer is the image; elsewhere the target of the mask is 0. The
-    background layer is decoded from the source, so its target is the source's background: with a
-    moving camera, the view of the other image is unknown to it. Without a mask, the first two
-    errors are those of the render, beside the foreground and on it. Without a compositor there is
-    no background layer either, and so no third error.
+    The target of the mask is 1 on the foreground and 0 elsewhere. The target of the foreground
+    layer is the image, on the foreground only. The target of the background layer is the source's
+    background: the layer is decoded from the source, and cannot know the other view of a moving
+    camera. Without a predicted mask, the first two terms are the render's errors outside and inside
+    the foreground. Without a compositor, there is no background layer and no third term.
 
     Args:
         mask, foreground, background: weights of the three errors: cross-entropy, and two mean
             absolute differences of colours.
-        pos_weight: weight of a foreground pixel in the cross-entropy, where others have 1.
+        pos_weight: weight of a foreground pixel in the cross-entropy; background pixels have 1.
         weight: loss weight.
 
     Shapes:
@@ -49,7 +48,8 @@ class Layers(nn.Module):
         self.pos_weight = pos_weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        layers, target = outputs.layers, need(batch, "target")
+        layers = outputs.layers
+        target = need(batch, "target")
         # a pseudo-label: no gradient flows through it
         foreground = at_least_float32(find_foreground(batch).detach())
         weight = 1 + (self.pos_weight - 1) * foreground

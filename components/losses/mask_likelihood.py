@@ -1,4 +1,4 @@
-"""Send some landmarks to what a mask marks, such as the hands that move."""
+"""Attract selected landmarks to a masked region, such as moving hands."""
 
 from collections.abc import Sequence
 
@@ -12,8 +12,8 @@ from components.ops.image.rescale import resize
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
-MIN_MASS = 0.01  # a mask whose squares sum to less counts less, since it may be noise
-# Under the logarithms, so that a pixel that no landmark can explain does not dominate.
+MIN_MASS = 0.01  # down-weights a mask whose squared values sum to less, since it may be noise
+# Added inside the logarithms, so that a pixel that no landmark explains does not dominate.
 MIN_PROBABILITY = 1e-4
 MIN_DRAWN = 5e-3
 
@@ -22,16 +22,17 @@ MIN_DRAWN = 5e-3
 class MaskLikelihood(nn.Module):
     """weight * mean over the mask's pixels of -log h - log g.
 
-    h is the blurred mean of the chosen landmarks' heatmaps, and g that of Gaussians at their
-    positions. The first term reaches a hand however far it is from its landmark, and the second
-    spreads the landmarks along it. A pixel counts with the square of the mask. Unlike with
-    ``losses/on_moving``, each marked part needs a landmark, so they cannot all take one hand.
+    h is the blurred mean of the selected landmarks' heatmaps, and g the mean of Gaussians at their
+    positions. The first term attracts a landmark to a hand from any distance, and the second
+    spreads the landmarks along the hand. Each pixel is weighted by the squared mask. Unlike with
+    ``losses/on_moving``, each masked part needs a landmark, so the landmarks cannot all settle on
+    one hand.
 
     Args:
-        landmarks: indices of those that should go there; None for all. A config with
+        landmarks: indices of the landmarks to attract; None for all. A config with
             ``keypoint_names = "prior"`` may give their names.
         weight: loss weight.
-        variance: of the Gaussians; the image is 2 wide.
+        variance: variance of the Gaussians, in normalized coordinates.
 
     Shapes:
         landmarks.prob (B, K, h, w), landmarks.xy (B, K, 2), batch.mask (B, 1, H, W) -> scalar
@@ -56,7 +57,9 @@ class MaskLikelihood(nn.Module):
             raise ValueError("landmarks is empty. Name at least one, or give None for all.")
         if not variance > 0:
             raise ValueError(f"variance={variance} must be above 0, such as 0.01.")
-        self.landmarks, self.weight, self.variance = landmarks, weight, variance
+        self.landmarks = landmarks
+        self.weight = weight
+        self.variance = variance
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         landmarks = need(outputs, "landmarks")

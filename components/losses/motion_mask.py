@@ -13,8 +13,8 @@ class MotionMask(nn.Module):
     """weight * cross-entropy of the landmarks' total motion weight with the foreground mask.
 
     The foreground is the finder's mask, or else the pixels that differ from the clip's background.
-    Without this loss, a short run
-    often converges to zero motion, since a wrong motion costs more than none.
+    Without this loss, a short run often converges to zero motion, since a wrong motion costs more
+    than none.
 
     Args:
         weight: loss weight.

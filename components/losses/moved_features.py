@@ -11,8 +11,8 @@ from registry.roles import LOSSES
 class MovedFeatures(nn.Module):
     """weight * sum over the decoder's levels of mean |features of driving - warped features|.
 
-    Both are masked where the source is occluded. Gradients reach the motion only, so the features
-    cannot agree by losing detail, nor the masks by hiding it.
+    Both feature maps are masked where the source is occluded. Gradients reach only the motion, so
+    the loss cannot be lowered by blurring the features or by enlarging the occlusions.
 
     Args:
         weight: loss weight.

@@ -16,7 +16,7 @@ from registry.roles import LOSSES
 class OnMoving(nn.Module):
     """weight * mean over landmarks of -log of their probability mass on the foreground.
 
-    The logarithm pulls hardest at landmarks that are far away from it, which no other loss reaches.
+    The logarithm pulls hardest at landmarks far from the foreground, which no other loss reaches.
 
     Args:
         weight: loss weight.
@@ -31,7 +31,8 @@ class OnMoving(nn.Module):
 
     def __init__(self, *, weight: float = 0.05, radius: float = 0.1) -> None:
         super().__init__()
-        self.weight, self.radius = weight, radius
+        self.weight = weight
+        self.radius = radius
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         prob = at_least_float32(need(need(outputs, "landmarks"), "prob"))

@@ -18,8 +18,8 @@ class PartWindow(nn.Module):
 
     Args:
         radius: distance from a part at which its weight is 1/2.
-        threshold: pixels at or below it do not count: background far from parts is not
-            reconstructed.
+        threshold: pixels whose weight is at or below this value are ignored, so background far from
+            the parts is not reconstructed.
         weight: loss weight.
 
     Source: lorenz sec 3
@@ -31,7 +31,8 @@ class PartWindow(nn.Module):
     def __init__(self, *, radius: float = 0.1, threshold: float = 0.2, weight: float = 1.0) -> None:
         super().__init__()
         self.weight = weight
-        self.radius, self.threshold = radius, threshold
+        self.radius = radius
+        self.threshold = threshold
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         render = at_least_float32(need(outputs, "render"))

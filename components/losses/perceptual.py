@@ -34,8 +34,9 @@ _INPUT_NORMALIZATION = {
 class Perceptual(nn.Module):
     """weight * sum or mean over taps of w_tap * mean squared or absolute feature difference.
 
-    Each is summed over a pyramid of downsampled images, and multiplied by ``batch.weight``, if any.
-    The features are those of a VGG or, with ``name``, of any backbone of timm.
+    Each tap (feature layer) is compared on a pyramid of downsampled images, and its errors are
+    summed. Differences are multiplied by ``batch.weight``, if any. The features are those of a VGG
+    or, with ``name``, of any timm backbone.
 
     Args:
         weights: ``torchvision`` (downloads once), a file (torchvision's ``.pth`` or
@@ -48,23 +49,24 @@ class Perceptual(nn.Module):
             uses that narrow VGG instead, whose random filters are much cheaper.
         feature_scale: multiplies the features of a timm model, but not the tap ``input``.
         backbone: ``vgg19`` or ``vgg16``.
-        taps: ``input`` and convolutions (``conv1_2``) to compare. Of a timm model, ``layer0`` is
-            the first stage or block, and so on. ``convN_i`` is the end of its N-th stage, as the
-            ResNet paper counts them: ``conv1_2`` is ``layer0``, the stem.
+        taps: layers to compare: ``input``, and names of convolutions (``conv1_2``). For a timm
+            model, ``layer0`` is the first stage or block, and so on. ``convN_i`` is the end of the
+            N-th stage, numbered as in the ResNet paper: ``conv1_2`` is ``layer0``, the stem.
         relu: apply ReLU after each convolution, also before reading a tap; the official KeypointGAN
             has no ReLU.
-        tap_weights: one per tap; None divides each tap by its running mean instead, and averages;
-            ``undivided`` is then the mean of all taps' errors before the division.
+        tap_weights: weight of each tap. None divides each tap's error by its running mean and
+            averages the results; the attribute ``undivided`` then holds the mean error before the
+            division.
         running_start: initial running means, one per tap; None starts with the first errors.
         input_range: input normalization: ``imagenet`` mean and std, ``caffe`` 0..255 minus the
             mean, ``signed`` [-1, 1], ``difference`` [0, 2] (BKinD), ``unit`` [0, 1] (Sanchez);
             ``grey`` the mean of the channels minus 114.451 / 255 (the colourisation network of
-            IMM), with ``input`` the colours 0..255. A timm model gets its own normalization; this
-            one is for ``input``.
+            IMM), where the tap ``input`` is RGB in 0..255. A timm model uses its own normalization,
+            so ``input_range`` then affects only the tap ``input``.
         distance: ``l2`` squares the differences, ``l1`` (FOMM) takes absolute values.
         scales: scales of the pyramid; 1 is the image itself, 0.5 half its size.
-        input_size: resize images to this side first, 224 in AutoLink; None keeps their size.
-            A transformer sees every scale at this size, or else at that of its pretraining.
+        input_size: resize images to this side first, 224 in AutoLink; None keeps their size. A
+            transformer receives every scale at this size, or at its pretraining size if None.
         weight: loss weight; 10 in KeypointGAN, 6000 in IMM (its sum of six taps times 1000).
         width: channels of the first convolution, 64 in VGG; others only with random filters.
 
@@ -117,12 +119,16 @@ class Perceptual(nn.Module):
         if any(scale * factor != 1 for scale, factor in zip(scales, self.factors)):
             raise ValueError(f"scales must be 1, 1/2, 1/3, 1/4 and so on, not {tuple(scales)}.")
         if name is not None and weights == "random" and width < 64:
-            name, feature_scale = None, 1.0
-        self.taps, self.distance, self.input_size = list(taps), distance, input_size
+            name = None
+            feature_scale = 1.0
+        self.taps = list(taps)
+        self.distance = distance
+        self.input_size = input_size
         self.relu = relu
         self.weight = weight
         scale, mean, std = _INPUT_NORMALIZATION[input_range]
-        self.scale, self.grey = scale, input_range == "grey"
+        self.scale = scale
+        self.grey = input_range == "grey"
         self.feature_taps = [tap for tap in taps if tap != "input"]
         self.feature_scale = feature_scale
         self.convs: list[str] = []

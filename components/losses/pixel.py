@@ -18,8 +18,8 @@ class Pixel(nn.Module):
         output_key: the image to compare: the render, or the warped source before inpainting.
         weight: loss weight.
         distance: ``l2`` in DRNET.
-        pooling: sum the loss over copies of both images that are reduced by these factors; coarse
-            copies pull at parts that are too far from their place to overlap with it.
+        pooling: average-pooling factors over which the loss is summed. Coarse scales give a
+            gradient to parts that are too far from their target position to overlap it.
 
     Source: monkeynet sec 3.4; drnet sec 3
     """
@@ -33,8 +33,11 @@ class Pixel(nn.Module):
         pooling: tuple[int, ...] = (1,),
     ) -> None:
         super().__init__()
-        self.distance, self.pooling = distance, pooling
-        self.output_key, self.weight, self.reads = output_key, weight, (output_key, "batch.target")
+        self.distance = distance
+        self.pooling = pooling
+        self.output_key = output_key
+        self.weight = weight
+        self.reads = (output_key, "batch.target")
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         image = need(outputs, self.output_key)

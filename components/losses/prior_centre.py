@@ -1,4 +1,4 @@
-"""On average, the landmarks must lie where the poses of the prior do."""
+"""Align the centroid of the landmarks with that of the prior's poses, on average."""
 
 from torch import Tensor, nn
 
@@ -12,8 +12,8 @@ from registry.roles import LOSSES
 class PriorCentre(nn.Module):
     """weight * |mean of the batch's landmarks - mean of its unpaired poses' keypoints|^2.
 
-    Neither a convolutional decoder nor a critic of shapes notices if all skeletons are shifted
-    alike. This loss does, and leaves each single subject free to stand anywhere.
+    Neither a convolutional decoder nor a shape critic penalises an offset that all skeletons share.
+    This loss penalises that offset, but leaves the position of each single subject free.
 
     Args:
         weight: loss weight.

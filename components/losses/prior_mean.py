@@ -1,4 +1,4 @@
-"""On average, each landmark must lie where its keypoint does in the poses of the prior."""
+"""Align each landmark's mean position with that of its keypoint in the prior's poses."""
 
 from torch import Tensor, nn
 
@@ -9,11 +9,11 @@ from registry.roles import LOSSES
 
 @LOSSES.register_module("losses/prior_mean")
 class PriorMean(nn.Module):
-    """weight * mean over landmarks of |its mean place - that of its keypoint in the prior|^2.
+    """weight * mean over landmarks of |batch mean position - mean position in the prior|^2.
 
-    A reconstruction draws the points of an outline towards whatever they could explain, and a
-    critic resists that only weakly. The square is estimated from the products of different items,
-    so that it does not also count how much they vary. It may therefore fall below 0.
+    Reconstruction pulls contour points towards any image content that they can explain, and a
+    critic resists this only weakly. The squared distance is estimated from products of different
+    batch items, which removes the bias from their variance. The loss may therefore be negative.
 
     Args:
         weight: loss weight.

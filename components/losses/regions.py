@@ -1,4 +1,4 @@
-"""Teach the mask and the regions of ``bottlenecks/regions`` from cut-out subjects."""
+"""Supervise the mask and the regions of ``bottlenecks/regions`` with cut-out subjects."""
 
 from dataclasses import replace
 from typing import Any
@@ -16,26 +16,27 @@ from registry.roles import LOSSES
 from registry.testing.example_inputs import Example
 
 MISS_WEIGHT = 1.5  # a missed pixel of the source's subject stays behind as a ghost
-SPILL_WEIGHT = 0.1  # a drawn mask that is too wide only shows the source's own surroundings
+SPILL_WEIGHT = 0.1  # a predicted mask that is too wide only shows the source's own surroundings
 FINAL_LAYOUT = 0.05  # the share of ``layout`` that remains after ``layout_steps``
 
 
 @LOSSES.register_module("losses/regions")
 class Regions(nn.Module):
-    """Compare both masks with the cut-out's, and keep the regions compact and in order.
+    """Compare the encoder's and decoder's masks with the cut-out's, and regularise the regions.
 
-    The regions start as the cells of a grid that divides the silhouette into equal areas. That pull
-    fades, and the reconstruction then shapes them.
+    The regions are kept compact. They are first pulled towards the cells of a grid that divides the
+    silhouette into equal areas. This layout term decays, and reconstruction then shapes the
+    regions.
 
     Args:
-        columns: columns of that grid; the number of landmarks is a multiple of it.
+        columns: columns of the layout grid; must divide the number of landmarks.
         segmentation: weight of the cross-entropy of the encoder's masks, in both images.
         cover: weight of the error of the mask that the decoder draws, if there is one.
         compactness: weight of the mean log-area of the ellipses, less the entropy of their sizes.
-        layout: first weight of the cross-entropy between regions and cells.
-        layout_steps: steps over which it fades.
+        layout: initial weight of the cross-entropy between regions and grid cells.
+        layout_steps: training steps over which the ``layout`` weight decays.
         weight: loss weight.
-        spill: how much a pixel of the drawn mask counts beside the subject; a missed one counts 1.
+        spill: weight of a false-positive pixel in the decoder's mask; a false negative has 1.
 
     Shapes:
         outputs.landmarks and source_landmarks, a batch of ``transforms/cut_and_paste`` -> scalar
@@ -62,8 +63,12 @@ class Regions(nn.Module):
         super().__init__()
         self.weight = weight
         self._spill = spill
-        self.columns, self.segmentation, self.cover = columns, segmentation, cover
-        self.compactness, self.layout, self.fading = compactness, layout, Warmup(layout_steps)
+        self.columns = columns
+        self.segmentation = segmentation
+        self.cover = cover
+        self.compactness = compactness
+        self.layout = layout
+        self.fading = Warmup(layout_steps)
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         poses = need(outputs, "source_landmarks"), need(outputs, "landmarks")

@@ -1,4 +1,4 @@
-"""Distance of predicted landmarks from those true ones that are present."""
+"""Distance of predicted from true landmark states, counting only visible landmarks."""
 
 from typing import Any
 
@@ -17,12 +17,13 @@ SCORE_WEIGHT = 0.05
 class ScoredState(nn.Module):
     """Absolute error of ``scored`` states, weighted by the square of the true score.
 
-    Nothing is asked of a landmark that has left the image, so a predictor learns to carry on.
+    Landmarks that have left the image are ignored, so a predictor learns to continue the motion.
 
     Args:
-        steps: the last so many steps count; those of ``pipelines/forecast``.
+        steps: number of final steps that are compared; should equal ``steps`` of
+            ``pipelines/forecast``.
         pose: weight of the error of the ellipses and of the points relative to the body. Without
-            it, the uncertain place of a walker would hide the motion of the legs.
+            this term, the uncertainty of a walker's position would dominate the leg motion.
         weight: loss weight.
 
     Shapes:
@@ -31,12 +32,14 @@ class ScoredState(nn.Module):
     """
 
     reads = ("states", "true_states")
-    _producer, _state_size = "pipelines/forecast", 6
+    _producer = "pipelines/forecast"
+    _state_size = 6
 
     def __init__(self, *, steps: int = 20, pose: float = 2.0, weight: float = 1.0) -> None:
         super().__init__()
         self.weight = weight
-        self.steps, self.pose = steps, pose
+        self.steps = steps
+        self.pose = pose
 
     def _last_steps(self, outputs: Outputs) -> list[Tensor]:
         series = (need(outputs, name, self._producer) for name in self.reads)

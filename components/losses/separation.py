@@ -13,15 +13,15 @@ from registry.roles import LOSSES
 class Separation(nn.Module):
     """weight * mean over images of the sum over i != j of exp(-|p_i - p_j|^2 / (2 bandwidth^2)).
 
-    Every pair counts twice. Landmarks at exactly the same position get no gradient and stay
-    there, so read them from different maps. If these maps are not square, a pixel counts the same
-    along x and y, and sqrt(height * width) pixels are 2 units.
+    Every pair counts twice. Landmarks at exactly the same position get no gradient and stay there,
+    so each landmark needs its own heatmap. For non-square heatmaps, distances are isotropic in
+    pixels, and sqrt(height * width) pixels are 2 units.
 
     Args:
         weight: loss weight; 20 for 10 landmarks in the official code.
-        bandwidth: distance at which the repulsion is strongest, in normalized units (the image is 2
-            wide); 0.16 for 10 landmarks and 0.08 for 30 in the official code, less where landmarks
-            should sit close.
+        bandwidth: distance at which the repulsion is strongest, in normalized coordinates; 0.16 for
+            10 landmarks and 0.08 for 30 in the official code. Use less if landmarks should lie
+            close together.
 
     Shapes:
         landmarks.xy (B, K, 2) -> scalar
@@ -32,7 +32,8 @@ class Separation(nn.Module):
 
     def __init__(self, *, weight: float = 1.0, bandwidth: float = 0.16) -> None:
         super().__init__()
-        self.weight, self.bandwidth = weight, bandwidth
+        self.weight = weight
+        self.bandwidth = bandwidth
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         landmarks = need(outputs, "landmarks")

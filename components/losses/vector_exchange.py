@@ -18,11 +18,11 @@ class VectorExchange(nn.Module):
     """weight * mean over u of sum_v p(v | u) |v - T(u)|^power, in pixels of the image.
 
     u are the pixels of the warped view, v those of the driving image, and T maps the view to the
-    image. p(v | u) compares descriptors, after that of u was replaced by the mean of the
-    descriptors of another image, weighted by their similarity to it. Descriptors therefore have to
-    be consistent across individuals. A second term, with the landmarks' reference descriptors in
-    place of the other image, trains these references. Each u is multiplied by ``batch.weight`` at
-    T(u), if there is one.
+    image. The descriptor of u is first replaced by a similarity-weighted mean of the descriptors of
+    an auxiliary image; p(v | u) is the softmax similarity of the result to the descriptor of v.
+    Descriptors must therefore be consistent across individuals. A second term trains the landmarks'
+    reference descriptors by using them in place of the auxiliary image. Each u is weighted by
+    ``batch.weight`` at T(u), if any.
 
     Args:
         weight: loss weight.
@@ -39,7 +39,9 @@ class VectorExchange(nn.Module):
 
     def __init__(self, *, weight: float = 1.0, power: float = 0.5, stride: int = 1) -> None:
         super().__init__()
-        self.weight, self.power, self.stride = weight, power, stride
+        self.weight = weight
+        self.power = power
+        self.stride = stride
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         view = need(outputs, "warped_landmarks")
