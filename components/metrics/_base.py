@@ -52,7 +52,7 @@ def to_numpy(tensor: Tensor) -> Array:
 def append_batch(batches: list[Array], rows: Array) -> None:
     """Append the rows of a batch, after joining earlier batches into blocks of growing size.
 
-    Thousands of small arrays would lie between freed images, and keep the heap from reusing these.
+    Thousands of small arrays between freed images would fragment the heap.
     """
     while len(batches) > 1 and len(batches[-2]) <= len(batches[-1]) < MAX_BLOCK_ROWS:
         batches[-2:] = [np.concatenate(batches[-2:])]
@@ -68,22 +68,22 @@ def isotropic_scales(batch: Batch) -> Array:
 
 
 def scale_offsets(offsets: Any, sides: Any) -> Any:
-    """Convert offsets from normalized coordinates (an image is 2 wide and high) to other units.
+    """Convert offsets from normalized coordinates ([-1, 1] on each axis) to other units.
 
     Args:
         offsets: (..., 2).
-        image_sizes: width and height of the image in the new unit: a number, or (..., 2).
+        sides: width and height of the image in the new unit: a number, or (..., 2).
     """
     return offsets * sides / 2
 
 
 def offset_lengths(offsets: Array, sides: Any) -> Array:
-    """Return the lengths (...) of converted offsets."""
+    """Return the lengths (...) of offsets (..., 2), converted as in `scale_offsets`."""
     return np.linalg.norm(scale_offsets(offsets, sides), axis=-1)
 
 
 class StillBaseline:
-    """Base of a score of landmarks whose baseline ignores the images."""
+    """Base class of landmark metrics whose baseline is a static landmark."""
 
     baseline = "still_landmarks"
 
@@ -97,14 +97,15 @@ class ImageScore:
     """Mean over frames of what `compare` returns, for renders or for each predicted frame.
 
     Renders are compared with their targets, and the baseline copies the source. Predicted frames
-    are compared with the last ones of their clip, with an additional value per time step; their
-    baselines are those of the pipeline. Images are clipped to [0, 1].
+    are compared with the last frames of their clip, and a value per time step is also reported; the
+    pipeline supplies their baselines. Images are clipped to [0, 1].
 
-    ``extra.samples`` (B, N, T, 3, H, W) of the outputs holds further forecasts of the same frames:
-    the score is then the mean of all, and that of the best one for each clip is also reported.
+    If the outputs have ``extra.samples`` (B, N, T, 3, H, W), further forecasts of the same frames,
+    the score is the mean over all forecasts. The score of each clip's best forecast is also
+    reported.
 
-    Subclasses set ``metric`` and ``unit``, and `compare` images with true ones, (B, 3, H, W) in
-    [0, 1], returning (B,), or (B, n) if they override `compute`.
+    Subclasses set ``metric`` and ``unit``, and implement `compare`. It takes images and targets
+    (B, 3, H, W) in [0, 1], and returns (B,), or (B, n) if the subclass overrides `compute`.
     """
 
     reads: tuple[str, ...] = ("render|frames",)
@@ -177,15 +178,16 @@ class KeypointScore:
 
     Args:
         normaliser: ``image``: percent of the image side; ``eyes``: percent of the distance between
-            two keypoints, without frames where it is below 1/64 (a pixel of 128); ``pixels``:
-            original pixels of the crop, whose size the dataset provides.
-        eyes: the two keypoints; each may be a list of keypoints, which are averaged.
+            two keypoints, skipping frames where that distance is below 1/64 (one pixel at size
+            128); ``pixels``: original pixels of the crop, whose size the dataset provides.
+        eyes: indices of the two eye keypoints; each may be a list of indices, whose points are
+            averaged.
         activities: name prefixes that group clips; the value is then the mean of the groups' means,
             which are also reported, as is the mean over frames.
         landmarks, keypoints: which landmarks correspond to which keypoints; None for all.
         radius_px: score the percentage of keypoints within this distance, in original pixels times
             ``accuracy_scale``, instead of the distance.
-        accuracy_scale: see ``radius_px``.
+        accuracy_scale: factor applied to distances before they are compared with ``radius_px``.
     """
 
     reads: tuple[str, ...] = ("landmarks",)
@@ -204,9 +206,12 @@ class KeypointScore:
         accuracy_scale: float = 1.0,
     ) -> None:
         self.normaliser = normaliser if radius_px is None else "pixels"
-        self.eyes, self.activities = list(eyes), activities
-        self.landmarks, self.keypoints = landmarks, keypoints
-        self.radius_px, self.accuracy_scale = radius_px, accuracy_scale
+        self.eyes = list(eyes)
+        self.activities = activities
+        self.landmarks = landmarks
+        self.keypoints = keypoints
+        self.radius_px = radius_px
+        self.accuracy_scale = accuracy_scale
         self.higher_is_better = radius_px is not None
         self.predictions: list[Array] = []
         self.targets: list[Array] = []
@@ -236,7 +241,7 @@ class KeypointScore:
         return select_points(np.concatenate(self.targets), self.keypoints)
 
     def _pair_names(self, predicted: Sequence[str], labelled: Sequence[str]) -> list[str]:
-        """Score keypoints of equal names, unless indices were given; return the other names."""
+        """Pair keypoints by name, unless indices were given; return the unpaired names."""
         pairs = pair_names(predicted, labelled)
         if pairs is None or self.landmarks is not None or self.keypoints is not None:
             return []
@@ -245,7 +250,7 @@ class KeypointScore:
         return [*(name for name in predicted if name not in labelled), *self._unpaired_labels]
 
     def _image_sizes(self, batch: Batch, targets: Array) -> Array:
-        """Return width and height of each image in the unit (B, 2); NaN if not measurable."""
+        """Return each image's width and height (B, 2) in the metric's unit; NaN if undefined."""
         scales = isotropic_scales(batch)
         if self.normaliser == "image":
             return np.full((len(targets), 2), 100 * scales)
@@ -270,7 +275,8 @@ class KeypointScore:
         if self.radius_px is not None:
             within = 100.0 * (self.accuracy_scale * distance <= self.radius_px)
             distance = np.where(np.isfinite(distance), within, np.nan)
-        total, count = np.where(annotated, distance, 0).sum(axis=1), annotated.sum(axis=1)
+        total = np.where(annotated, distance, 0).sum(axis=1)
+        count = annotated.sum(axis=1)
         return np.divide(total, count, out=np.full(len(count), np.nan), where=count > 0)
 
     def matched(self) -> tuple[Array, Array]:
@@ -303,7 +309,7 @@ class KeypointScore:
 
         Args:
             points: (N, J, 2), or (J, 2) for all frames: all keypoints of the annotation.
-            of_landmarks: points are numbered like the model's landmarks.
+            of_landmarks: if True, ``points`` are indexed like the model's landmarks instead.
 
         Returns:
             NaN if `points` lacks a scored keypoint.

@@ -24,11 +24,12 @@ from registry.type_aliases import Array
 class Consistency(StillBaseline):
     """How much the offset of landmarks from annotated keypoints varies between individuals.
 
-    Each landmark belongs to the keypoint from which its offset varies least. Its mean offset in a
-    clip should be the same in all clips, each of which shows a different individual. The score is
-    the distance from the mean of all clips, in percent of the image, mean over landmarks.
-    Proportions differ, so even a landmark that tracks a body part scores slightly above 0. If there
-    is one clip, its frames are compared instead. On data without labels, it is skipped with a note.
+    Each landmark is assigned to the keypoint from which its offset varies least. Each clip shows a
+    different individual, and the mean offset should be the same in all clips. The score is the
+    distance of a clip's mean offset from the mean over all clips, in percent of the image, averaged
+    over landmarks. Body proportions differ, so even a landmark that tracks a body part scores
+    slightly above 0. With a single clip, its frames are compared instead. On unlabelled data, the
+    metric is skipped with a note.
 
     Source: none
     """

@@ -28,19 +28,20 @@ class EmbeddingDistance(ImageScore):
     With few frames, a Frechet distance is biased upwards: compare only equal sample sizes.
 
     Args:
-        encoder: the evaluation network, any encoder: its features, else its codes, else its maps;
-            maps are averaged over the image, codes of parts are concatenated. A network trained on
-            another range or size must convert its input itself.
-        weights: checkpoint of a run whose encoder is the evaluation network; ``own`` if it has its
-            own weights.
-        submodule: the evaluation network's name in that run.
+        encoder: the evaluation network, any encoder. The embedding is the first available of its
+            features, codes and maps; maps are averaged over the image, and part codes are
+            concatenated. A network trained on another range or size must convert its input itself.
+        weights: checkpoint of a run whose encoder is the evaluation network, or ``own`` to keep the
+            weights that ``encoder`` already has.
+        submodule: name of the evaluation network in that checkpoint.
 
     Raises:
         ConfigError: the checkpoint does not fit.
     Source: fomm sec 4; monkeynet sec 4; lee table 1; lee sec 4.2
     """
 
-    metric, unit = "embedding_distance", "squared distance"
+    metric = "embedding_distance"
+    unit = "squared distance"
     _tallies = (*ImageScore._tallies, "moments")
 
     def __init__(

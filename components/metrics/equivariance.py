@@ -35,11 +35,11 @@ class Equivariance(StillBaseline):
     """Squared error of landmarks under known warps, in percent of chance.
 
     Each image is rotated, scaled, shifted and bent (a thin-plate spline), the same way for every
-    model. The landmarks of the warped image, mapped back, should be those of the original. The
-    residual is divided by the mean squared distance between the two for *different* images,
-    landmark by landmark: 0 follows the content exactly. Landmarks that ignore the image have 100,
-    and so have those that mark a point of a static background, although they follow the warp. Also
-    reported is the mean distance itself, in percent of the image.
+    model. The landmarks of the warped image, mapped back, should equal those of the original. Each
+    landmark's squared error is divided by its chance level: the same error for *different* images.
+    A score of 0 is exact equivariance. Landmarks that ignore the image score 100, as do landmarks
+    on a static background, although these follow the warp. The mean distance, in percent of the
+    image, is also reported.
 
     Source: none; for two series of points it is 1 minus Lin's concordance coefficient
     """
@@ -52,7 +52,7 @@ class Equivariance(StillBaseline):
         self.names: list[str] = []
 
     def view(self, batch: Batch) -> Batch:
-        """Add the images under a warp that depends on their names alone."""
+        """Add a warped view of each image, seeded by the image's name alone."""
         images = need(batch, "driving")
         seeds = torch.tensor([crc32(name.encode()) for name in item_names(batch, len(images))])
         random = ItemRandom(seeds, 5, images.device)

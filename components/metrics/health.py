@@ -32,7 +32,7 @@ from registry.subjects import has_training_masks
 from registry.type_aliases import Array
 
 MAX_FOREGROUND_FRACTION = 0.8  # if more of the pixels differ, the camera has moved
-MAX_ROUNDING = 2  # grey levels, between a scored image and the stored frame that it is
+MAX_ROUNDING = 2  # largest grey-level difference at which an image equals a stored frame
 UNKNOWN_BACKGROUND = (
     "{count} of {total} frames have neither a mask nor a still background, so health does not "
     "judge whether their landmarks lie on the subject. " + PREPARE_HINT
@@ -44,12 +44,12 @@ class Health(StillBaseline):
     """Share of landmarks that are dead, duplicates, or on the background, mean over frames.
 
     Dead landmarks hardly move within a clip (among all images, if no clip has several frames).
-    Duplicates always coincide with a landmark of lower index. The background is what lies beside
-    the masks of a prepared set. Without masks, it is what equals the median image of the clip, or
-    in clips of fewer than 5 frames what is the same in source and driving image. If the camera then
-    moves, no landmark counts as on the background, and the result has a warning that says so.
-    The number of landmarks of each kind is also reported; one that is on the background in most of
-    the frames is counted.
+    Duplicates always coincide with a landmark of lower index. The background is the area outside
+    the masks of a prepared set. Without masks, it is the pixels that equal the clip's median image
+    or, in clips of fewer than 5 frames, that are equal in source and driving image. Without masks
+    and with a moving camera, no landmark counts as on the background, and the result carries a
+    warning. The number of landmarks of each kind is also reported; there, a landmark counts as on
+    the background if it lies on it in most frames.
     """
 
     _frames: Any = None
@@ -80,7 +80,8 @@ class Health(StillBaseline):
 
     def compute(self) -> dict[str, Any]:
         """Return metric, unit, value, interval, n, and further statistics under ``extra``."""
-        points, clips = np.concatenate(self.landmarks), defaultdict(list)
+        points = np.concatenate(self.landmarks)
+        clips = defaultdict(list)
         for row, name in enumerate(self.names):
             clips[clip_name(name)].append(row)
         height, width = self.images[0].shape
@@ -102,7 +103,7 @@ class Health(StillBaseline):
     def _iter_foregrounds(
         self, clips: dict[str, list[int]], unjudged: list[int]
     ) -> Iterator[tuple[int, Foreground]]:
-        """Yield rows with their foregrounds; add those of a moving camera to ``unjudged``."""
+        """Yield (row, foreground); append rows with an unknown background to ``unjudged``."""
         masked = set()
         for row, foreground in self._iter_masks(clips):
             masked.add(row)
@@ -139,7 +140,7 @@ class Health(StillBaseline):
             if name not in clips:
                 continue
             is_sharp = has_training_masks(store.finding(clip))
-            # Masks by motion add something only where a crop moves within a still picture.
+            # Motion masks help only if the crop moves and the camera is static.
             if not is_sharp and (name in self._moving_clips or not frames.has_moving_crop(clip)):
                 continue
             times = {f"{name}/{frame}": t for t, frame in enumerate(store.frame_names(clip))}
@@ -153,6 +154,6 @@ class Health(StillBaseline):
 
 
 def _is_same_image(gray: Array, stored: Array) -> bool:
-    """Return whether a mask of the stored frame fits: a wrapper may have cropped or flipped it."""
+    """Return whether an image equals the stored frame; a wrapper may crop or flip it."""
     other = cv2.cvtColor(stored, cv2.COLOR_RGB2GRAY)
     return gray.shape == other.shape and cv2.norm(gray, other, cv2.NORM_INF) <= MAX_ROUNDING

@@ -24,11 +24,11 @@ from registry.type_aliases import Array
 class Jitter(StillBaseline):
     """Mean length of the second differences p(t + 1) - 2 p(t) + p(t - 1) of landmarks.
 
-    Uniform motion has no jitter, whatever its speed. A frame is scored if both frames next to it by
-    number (in the name, ``<clip>/<frame>``) are present. Also reported are how far landmarks move
-    per frame, since still landmarks (the baseline) have no jitter either, and both values for the
-    annotated keypoints, which show the jitter of real motion. Landmarks that jump at random have
-    about 1.7 times as much jitter as movement.
+    Uniform motion has no jitter, whatever its speed. A frame is scored if its previous and next
+    frames are present, by the number in the name ``<clip>/<frame>``. The movement per frame is also
+    reported, since static landmarks (the baseline) have no jitter either. Jitter and movement of
+    the annotated keypoints are reported as a reference for real motion. Landmarks that jump at
+    random have about 1.7 times as much jitter as movement.
 
     Raises:
         ValueError: no frame has both neighbours.

@@ -17,16 +17,16 @@ class KeypointError(KeypointScore):
 
     Args:
         normaliser: ``image``: percent of the image side; ``eyes``: percent of the distance between
-            the two points of ``eyes``, without frames where it is below 1/64 (a pixel of 128);
-            ``pixels``: original pixels of the crop.
+            the two points of ``eyes``, skipping frames where that distance is below 1/64 (one pixel
+            at size 128); ``pixels``: original pixels of the crop.
         landmarks, keypoints: which landmarks are scored against which keypoints. If both are None,
             they are paired by their names, or else by their order.
-        eyes: keypoint indices of the two eye points (36, 45 are the outer corners of 300-W); or of
-            the points of each eye, which are averaged.
-        flip_pairs: left/right landmark indices; also reports the error if an oracle exchanges them
-            when that is better, and how often it does.
+        eyes: indices of the two eye keypoints (36, 45 are the outer corners of 300-W), or a list of
+            indices for each eye, whose points are averaged.
+        flip_pairs: left/right landmark indices. If given, also report the error when an oracle
+            swaps the pairs wherever that lowers the error, and the fraction of swapped frames.
         activities: name prefixes that group clips; the value is then the mean of the groups' means,
-            as in the paper; these and the mean over frames are also reported.
+            as in the paper. The groups' means and the mean over frames are also reported.
 
     Source: keypointgan sec 5; keypointgan table 1
     Differs: the interval is a 95 % bootstrap over clips (over frames, if there is one clip)

@@ -23,8 +23,8 @@ class Lpips(ImageScore):
 
     Args:
         trunk: AlexNet's ImageNet weights: ``torchvision`` (downloads once), torchvision's file
-            (``.pth`` or ``.safetensors``), or ``random``: fixed random filters for tests, then
-            part of the metric's name.
+            (``.pth`` or ``.safetensors``), or ``random``: fixed random filters for tests, which add
+            a suffix to the metric's name.
 
     Raises:
         ConfigError: the weights are unavailable; random ones are never a fallback.

@@ -19,20 +19,21 @@ from registry.type_aliases import Array
 class MotionError(Regression):
     """Mean distance between the predicted and the annotated movement of keypoints, in % of image.
 
-    A constant offset costs nothing. Unlike ``metrics/jitter``, it does not reward points that
-    stand still: their error is the whole movement, which is reported too. The frames' names must
-    end in their numbers, as in ``<clip>/0012``.
+    A constant offset is not penalised. Unlike ``metrics/jitter``, this metric does not reward
+    static points: their error equals the annotated movement, which is also reported. Frame names
+    must end in the frame number, as in ``<clip>/0012``.
 
     Args:
-        gap: the distance of the two frames; None for the commonest one between annotated frames.
+        gap: number of frames between the two compared frames; None for the most common gap between
+            annotated frames.
         regression: map the landmarks to the keypoints first, by ridge regression on ``data.fit``.
-            Landmarks without names need this.
+            Required for unnamed landmarks.
         landmarks, keypoints: which landmarks are scored against which keypoints. If both are None,
             they are paired by their names, or else by their order.
 
     Raises:
-        ValueError: no two annotated frames of a clip have this distance, or the numbers of
-            landmarks and keypoints differ.
+        ValueError: no two annotated frames of a clip are ``gap`` apart, or the numbers of landmarks
+            and keypoints differ.
     Source: none
     """
 
@@ -84,7 +85,7 @@ class MotionError(Regression):
         return {"metric": "motion_error", "unit": UNITS["image"], **row}
 
     def _find_pairs(self) -> tuple[list[int], list[int], int]:
-        """Return the rows of the earlier and of the later annotated frames, and their distance."""
+        """Return the rows of the earlier and later frames of annotated pairs, and the gap."""
         is_annotated = np.isfinite(np.concatenate(self.targets)).any(axis=(1, 2))
         keys = enumerate(map(split_frame_number, self.names))
         rows = {key: row for row, key in keys if key and is_annotated[row]}

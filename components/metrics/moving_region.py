@@ -18,13 +18,13 @@ PAIR_FIELDS = ("source", "target")
 class MovingRegion(ImageScore):
     """Absolute error of renders where source and target differ, in percent of copying the source.
 
-    A static background is easy to reconstruct and would hide the error on the foreground. Only
-    pixels count in which a colour of the two images differs by more than 15 of 255. The value is
-    the error in all of them together; pairs without such a pixel are left out. Test data of single
-    images (``pair="same"``) have none.
+    A static background is easy to reconstruct and would hide the error on the foreground. A pixel
+    therefore counts only if source and target differ by more than 15 of 255 in some channel. The
+    error is pooled over all such pixels, and pairs without any are skipped. Test data of single
+    images (``pair="same"``) have no moving pixels.
 
     Raises:
-        ValueError: no pair has such a pixel.
+        ValueError: no pair has a moving pixel.
     """
 
     reads = ("render",)

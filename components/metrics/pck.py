@@ -9,7 +9,7 @@ from registry.roles import METRICS
 
 @METRICS.register_module("metrics/pck")
 class PCK(KeypointError):
-    """Percentage of annotated keypoints that are found within a share of a reference length.
+    """Percentage of annotated keypoints predicted within a fraction of a reference length.
 
     The defaults are the protocol of Leeds Sports Pose: a fifth of the distance from the left
     shoulder to the right hip. Left and right are the person's own, and hidden joints count. An
@@ -17,7 +17,7 @@ class PCK(KeypointError):
 
     Args:
         reference: indices of the two keypoints whose annotated distance is the reference length.
-        threshold: the share of that length.
+        threshold: largest distance of a correct keypoint, as a fraction of the reference length.
         landmarks, keypoints: which landmarks are scored against which keypoints; None for all.
 
     Raises:
@@ -41,7 +41,8 @@ class PCK(KeypointError):
         )
         self.threshold = threshold
         # the base class measures distances in percent of the reference
-        self.radius_px, self.higher_is_better = 100 * threshold, True
+        self.radius_px = 100 * threshold
+        self.higher_is_better = True
 
     def compute(self) -> dict[str, Any]:
         """Return metric, unit, value, interval, n, and further statistics under ``extra``."""

@@ -44,34 +44,37 @@ class Regression(KeypointScore):
     """Error of keypoints regressed from landmark positions, by least squares on ``data.fit``.
 
     Each keypoint is fitted on the frames of ``data.fit`` where it is annotated. Also reported are
-    the error with (or without) an intercept, the number of frames fitted on, and ``with ridge``:
-    the error with an intercept and a penalty on the weights, chosen to best predict parts of
-    clips left out of the fit, or with weights that are equivariant to rotation and translation, if
-    these predict better. This is not the papers' protocol, but says more about the landmarks if few
-    frames are annotated. Like the baselines, it uses at most 20,000 evenly spaced frames.
+    the error with the opposite ``intercept`` setting, the number of fitted frames, and
+    ``with ridge``. The latter is the error of ridge regression with an intercept, whose penalty is
+    cross-validated on held-out parts of clips; it uses weights that are equivariant to rotation and
+    translation if these predict better. Ridge regression is not the papers' protocol, but is more
+    informative if few frames are annotated. Like the baselines, it uses at most 20,000 evenly
+    spaced frames.
 
     Args:
         normaliser: ``image``: percent of the image side; ``eyes``: percent of the distance between
-            the two points of ``eyes``, without frames where it is below 1/64 (a pixel of 128);
-            ``pixels``: original pixels of the crop.
+            the two points of ``eyes``, skipping frames where that distance is below 1/64 (one pixel
+            at size 128); ``pixels``: original pixels of the crop.
         origin: position of (0, 0) for landmarks and keypoints: the ``center`` of the image (BBC
             Pose, H3.6M) or its top left ``corner`` (MAFL); matters only without an intercept.
         intercept: also fit a constant; the papers do not.
-        eyes: keypoint indices of the two eyes; or of the points of each eye, which are averaged.
-        flip_pairs: left/right keypoint indices; also reports the score of AutoLink's official code:
-            the labels of a frame are exchanged where that fits better, also those of test frames,
-            and frames that fit badly are left out of the fit.
+        eyes: indices of the two eye keypoints, or a list of indices for each eye, whose points are
+            averaged.
+        flip_pairs: left/right keypoint indices. If given, also report the score of AutoLink's
+            official code, which swaps the labels of a fit or test frame wherever that lowers the
+            error, and drops outlier frames from the fit.
         radius_px: score the fraction of keypoints within this distance instead of the error; in
             original pixels, times ``accuracy_scale``.
-        accuracy_scale: 1: the text's 6 pixels of the image; 0.5: the released BBC Pose code, which
-            maps every coordinate to 0.5 (p - 1) + 1, so that its 6 pixels are 12 of the frame.
-        labels: also report the score with ridge from this many frames of ``data.fit``, each the
-            mean of five draws among those where every keypoint is annotated.
-        activities: name prefixes that group clips; the value is then the mean of the groups' means;
-            these and the mean over frames are also reported.
+        accuracy_scale: factor on distances before ``radius_px`` is applied. 1 gives the paper's 6
+            image pixels. 0.5 follows the released BBC Pose code, which maps every coordinate to 0.5
+            (p - 1) + 1, so that its 6 pixels are 12 pixels of the frame.
+        labels: numbers of labelled frames. For each, also report the ridge score when fitting on
+            that many fully annotated frames of ``data.fit``, averaged over five random draws.
+        activities: name prefixes that group clips; the value is then the mean of the groups' means.
+            The groups' means and the mean over frames are also reported.
         penalty: weight of the squared coefficients in the fit (ridge regression), for landmarks
             from -1 to 1; the papers have none.
-        keypoints: score only these, such as the wrists; None for all.
+        keypoints: indices of the keypoints to score, such as the wrists; None for all.
 
     Source: factorized sec 4.2; factorized sec A; factorized table 3; imm sec 4
     Differs: landmarks are kept in float32 (the official code dumps float16); directions below 1e-6
@@ -107,7 +110,9 @@ class Regression(KeypointScore):
         super().__init__(normaliser, eyes, activities, None, keypoints, radius_px, accuracy_scale)
         self.penalty = penalty
         self.shift = 1.0 if origin == "corner" else 0.0
-        self.intercept, self.flip_pairs, self.labels = intercept, flip_pairs, labels
+        self.intercept = intercept
+        self.flip_pairs = flip_pairs
+        self.labels = labels
         self.fit_predictions: list[Array] = []
         self.fit_targets: list[Array] = []
         self.fit_names: list[str] = []
@@ -168,7 +173,8 @@ class Regression(KeypointScore):
         for seed in range(NUM_LABEL_DRAWS):
             rows = np.sort(np.random.default_rng(seed).choice(complete, count, replace=False))
             subset = copy(self)
-            subset.fit_predictions, subset.fit_targets = [predictions[rows]], [targets[rows]]
+            subset.fit_predictions = [predictions[rows]]
+            subset.fit_targets = [targets[rows]]
             subset.fit_names = [self.fit_names[row] for row in rows]
             values.append(self.row(subset._predict(subset._ridge()))["value"])
         return float(np.mean(values))
@@ -208,7 +214,7 @@ class Regression(KeypointScore):
             yield self._features(landmarks[rows], intercept), y[rows].astype(float) + self.shift
 
     def _fit_with_oracle_flips(self) -> tuple[float, float]:
-        """Return the error with labels that an oracle exchanges, and for how many test frames."""
+        """Return the error with oracle left/right swaps, and the fraction of swapped frames."""
         targets = np.concatenate(self.fit_targets)
         order = flip_order(targets.shape[1], self.flip_pairs)
         annotated = np.isfinite(targets).all(axis=(1, 2))
