@@ -39,14 +39,15 @@ class DenseMotion(nn.Module):
         dropout: probability of dropping a landmark's motion for an image in training, so that
             each landmark must move its own part (TPSM).
         dropout_until: steps after which dropout is turned off; None: never.
-        radius: estimate each landmark's rotation from its neighbours within this distance; 0: use
-            its own affine map or covariance.
-        prior_std: distance from a landmark at which its weight has fallen to exp(-1/2) before the
-            hourglass has learned anything; beyond twice that, the background wins. 0: all weights
-            start equal.
+        radius: if positive, estimate each landmark's rotation from its neighbours within this
+            distance; 0 uses the landmark's own affine map or covariance.
+        prior_std: standard deviation of a Gaussian prior on each landmark's motion weight. Before
+            training, the background dominates beyond twice this distance. With 0, all weights start
+            equal.
         grid: coordinate convention; ``corners`` in the official code.
         align_corners: convention of the sampler.
-        draw_regions: draw landmarks that have a covariance with it, not with ``variance`` (MRAA).
+        draw_regions: draw landmarks with their own covariance, if any, instead of ``variance``
+            (MRAA).
 
     Shapes:
         source (B, 3, H, W), Landmarks of driving, Landmarks of source, affine map (B, 2, 3) of the
@@ -81,9 +82,12 @@ class DenseMotion(nn.Module):
     ) -> None:
         super().__init__()
         self._draw_regions = draw_regions
-        self.stride, self.variance = stride, variance
-        self.radius, self.prior_std = radius, prior_std
-        self.grid, self.align_corners = grid, align_corners
+        self.stride = stride
+        self.variance = variance
+        self.radius = radius
+        self.prior_std = prior_std
+        self.grid = grid
+        self.align_corners = align_corners
         self.hourglass = AvgpoolHourglass(
             inputs=4 * (num_landmarks + 1), width=width, max_width=max_width, depth=depth
         )
@@ -154,9 +158,9 @@ def local_motions(
     """Return the sampling grids of the background's motion and of each landmark's motion.
 
     T_k(z) = p_k^S + J_k^S (J_k^D)^-1 (z - p_k^D), D driving, S source. Landmarks without affine
-    maps rotate and stretch with their covariances, and only translate if they have neither; with
-    ``radius``, they follow their neighbours within it. The background is static, or moves by an
-    affine map (B, 2, 3).
+    maps rotate and stretch with their covariances, and only translate if they have neither. If
+    ``radius`` is positive, rotation and scale come from the neighbours within that distance. The
+    background is static, or moves by the affine map ``background`` (B, 2, 3).
 
     Shapes:
         -> (B, K + 1, height, width, 2)
@@ -181,7 +185,7 @@ def local_motions(
     affine_maps = torch.cat(
         (background_map[:, None], torch.cat((linear, shift[..., None]), dim=-1)), dim=1
     )
-    # all maps as one sum of rows and columns, x and y in planes of their own
+    # evaluate all affine maps as a row term plus a column term, with x and y in separate planes
     coefficients = affine_maps.transpose(1, 2)[..., None, None]
     coef_x, coef_y, offset = coefficients.unbind(3)  # (B, 2, K + 1, 1, 1)
     planes = (offset + coef_x * axis(width, grid, xy)) + coef_y * axis(height, grid, xy)[:, None]

@@ -15,13 +15,13 @@ from registry.testing.example_inputs import Example
 class DisFlow(nn.Module):
     """Dense inverse search (Kroeger et al., 2016), down to the images' own resolution.
 
-    It runs on the CPU wherever the images are, and passes no gradient.
+    The flow is computed on the CPU, whatever the images' device, and has no gradient.
 
     Args:
-        patch_size: side in pixels of the patches that it matches.
-        patch_stride: their distance in pixels.
+        patch_size: side of the matched patches, in pixels.
+        patch_stride: stride between patches, in pixels.
         smoothness: the weight of the smoothness term in the variational refinement.
-        iterations: of that refinement, at each scale.
+        iterations: number of variational refinement iterations at each scale.
 
     Shapes:
         driving (B, 3, H, W), source (B, 3, H, W) -> (B, 2, H, W)
@@ -41,8 +41,10 @@ class DisFlow(nn.Module):
         iterations: int = 2,
     ) -> None:
         super().__init__()
-        self.patch_size, self.patch_stride = patch_size, patch_stride
-        self.smoothness, self.iterations = smoothness, iterations
+        self.patch_size = patch_size
+        self.patch_stride = patch_stride
+        self.smoothness = smoothness
+        self.iterations = iterations
 
     def forward(self, driving: Tensor, source: Tensor) -> Tensor:
         estimate = make_fine_flow(

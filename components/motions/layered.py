@@ -13,7 +13,7 @@ from components.ops.warp import freedom, warp
 from registry.contract import Landmarks, Motion
 from registry.roles import MOTIONS
 
-RESIDUAL_SCALE = 0.1  # of the network's own displacements, in an image that is 2 wide
+RESIDUAL_SCALE = 0.1  # scale of the predicted residual flow, in normalized coordinates
 FIRST_OPACITY = 3.0  # logit of the back layer before training; the others start at 0
 
 
@@ -21,20 +21,20 @@ FIRST_OPACITY = 3.0  # logit of the back layer before training; the others start
 class Layered(nn.Module):
     """A small U-Net gives each layer a mixture of the landmarks' motions, and an opacity.
 
-    A single motion field must tear where two legs cross, and its enlargement smears the tear. Each
-    layer's field can stay smooth, because the opacities decide which layer is seen.
+    A single motion field is discontinuous where two legs cross, and upsampling blurs the
+    discontinuity. Each layer's field can stay smooth, because the opacities decide which layer is
+    visible.
 
     Args:
         num_landmarks: K.
         layers: L.
-        map_size: side of the maps on which it works, whatever the image's; a multiple of
-            2^levels.
+        map_size: side of the motion maps, independent of the image size; a multiple of 2^levels.
         width: channels of the finest level.
         levels: downsampling steps.
-        radius: estimate each landmark's rotation from its neighbours within this distance; 0: use
-            its own affine map or covariance, and only translate if it has neither.
-        prior_std: distance from a landmark at which its weight has fallen to exp(-1/2) before the
-            network has learned anything.
+        radius: if positive, estimate each landmark's rotation from its neighbours within this
+            distance; 0 uses the landmark's own affine map or covariance, or a pure translation if
+            it has neither.
+        prior_std: standard deviation of a Gaussian prior on each landmark's motion weight.
 
     Shapes:
         source (B, 3, H, W), Landmarks of driving, Landmarks of source, affine map (B, 2, 3) of the
@@ -61,8 +61,10 @@ class Layered(nn.Module):
         super().__init__()
         if map_size % 2**levels:
             raise ValueError(f"map_size={map_size} must be a multiple of 2^levels = {2**levels}.")
-        self.layers, self.map_size = layers, map_size
-        self.radius, self.prior_std = radius, prior_std
+        self.layers = layers
+        self.map_size = map_size
+        self.radius = radius
+        self.prior_std = prior_std
         self.squeeze = conv_block(4 * num_landmarks + 3, width, kernel=1)
         outputs = layers * (num_landmarks + 4)
         self.net = LightUNet(inputs=width, width=width, outputs=outputs, levels=levels)

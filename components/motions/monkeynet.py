@@ -18,7 +18,7 @@ from registry.roles import MOTIONS
 
 @MOTIONS.register_module("motions/monkeynet")
 class MonkeyNet(nn.Module):
-    """Combine the weighted shifts of all landmarks and a static background; add a free correction.
+    """Combine the weighted shifts of all landmarks and a static background; add a residual flow.
 
     Initially the background has most of the weight, and nothing depends on the position.
 
@@ -29,8 +29,9 @@ class MonkeyNet(nn.Module):
         width: block expansion of the hourglass; 32 in the official code.
         max_width: maximum channels of a level.
         depth: number of levels of the hourglass.
-        group_blocks: grouped convolutions before it, one group per landmark.
-        normaliser: number that drawn landmarks are divided by, or ``sum``: each by its sum.
+        group_blocks: number of grouped convolutions before the hourglass, with one group per
+            motion.
+        normaliser: divisor of the drawn landmarks: a number, or ``sum`` for each map's own sum.
         grid: coordinate convention; ``corners`` in the official code.
         align_corners: convention of the sampler.
 
@@ -60,8 +61,10 @@ class MonkeyNet(nn.Module):
         align_corners: bool = False,
     ) -> None:
         super().__init__()
-        self.stride, self.normaliser = stride, normaliser
-        self.grid, self.align_corners = grid, align_corners
+        self.stride = stride
+        self.normaliser = normaliser
+        self.grid = grid
+        self.align_corners = align_corners
         num_motions = num_landmarks + 1
         inputs = 4 * num_motions  # for each, its map and the source shifted by it
         blocks = [

@@ -18,7 +18,7 @@ from registry.ports import Port, Ports
 from registry.roles import MOTIONS
 from registry.testing.example_inputs import Example
 
-UNSEEN_COLOUR = 0.2  # of a subject that the source does not show at all
+UNSEEN_COLOUR = 0.2  # grey level of a subject that is absent from the source
 BLUR_VARIANCE = 3e-4  # added to both ellipses, so that a thin one is not stretched without bound
 
 
@@ -26,10 +26,10 @@ BLUR_VARIANCE = 3e-4  # added to both ellipses, so that a thin one is not stretc
 class Regions(nn.Module):
     """Give two motions of the subject: one that follows each landmark, and one of the whole body.
 
-    The first blends the affine maps between the landmarks' ellipses. The second is a translation,
-    which keeps what has not moved sharp. A landmark that the source lacks follows the translation
-    and gets the subject's mean colour. Driving landmarks without a covariance or a score keep those
-    of the source.
+    The per-landmark motion blends the affine maps between the landmarks' ellipses. The body motion
+    is a translation, which keeps rigid parts sharp. A landmark that is absent from the source
+    follows the translation, and gets the subject's mean colour. Driving landmarks without a
+    covariance or a score use those of the source.
 
     Shapes:
         source (B, 3, H, W), Landmarks of driving, Landmarks of source from ``bottlenecks/regions``
@@ -54,7 +54,8 @@ class Regions(nn.Module):
         mask = need(origin, f"extra.{FOREGROUND}", "bottlenecks/regions").detach()
         height, width = mask.shape[-2:]
         xy = at_least_float32(driving.xy)
-        source_cov, source_score = need(origin, "cov"), need(origin, "score")[..., None]
+        source_cov = need(origin, "cov")
+        source_score = need(origin, "score")[..., None]
         cov = source_cov if driving.cov is None else driving.cov
         score = source_score if driving.score is None else driving.score[..., None]
 
@@ -67,7 +68,7 @@ class Regions(nn.Module):
         offsets = shifts - (slopes * xy[..., None, :]).sum(dim=-1)
 
         distance = mahalanobis(xy, cov, height, width, "half_pixel") / 4
-        # a heavy tail, so that the motion is also defined beside the subject
+        # heavy-tailed weights, so that the motion is also defined outside the subject
         weights = (score * (1 + distance.flatten(2)).pow(-3)) + 1e-12
         values = torch.cat((slopes.flatten(2), offsets, _mean_colours(source, origin)), dim=-1)
         blended = (values.mT @ weights) / weights.sum(dim=1, keepdim=True)

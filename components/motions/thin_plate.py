@@ -30,7 +30,7 @@ class ThinPlate(nn.Module):
     """Each set of landmarks moves its surroundings by one spline; an hourglass weights the splines.
 
     Args:
-        num_landmarks: K; the first ``per_set`` of them are the first set, and so on.
+        num_landmarks: K; each ``per_set`` consecutive landmarks form a set.
         per_set: landmarks of a set.
         stride: downsampling factor, a power of 2; the sides of the image must be multiples of
             stride * 2^depth.
@@ -41,8 +41,8 @@ class ThinPlate(nn.Module):
         masks: number of visibility masks: 1, at the resolution of the motion; or several, the
             largest at image resolution and each further one half as large.
         dropout: probability of dropping a set's motion for an image in training.
-        dropout_start: that probability in the first step; it rises to ``dropout``.
-        dropout_warmup: number of steps over which it rises.
+        dropout_start: dropout probability in the first step, which then rises to ``dropout``.
+        dropout_warmup: number of steps from ``dropout_start`` to ``dropout``.
         dropout_until: steps after which dropout is turned off; None: never.
         grid: coordinate convention; ``corners`` in the official code.
         align_corners: convention of the sampler; True in the official code.
@@ -87,8 +87,11 @@ class ThinPlate(nn.Module):
                 f"masks={masks} does not fit stride={stride} and depth={depth}: the stride must be "
                 f"a power of 2, and masks 1 or {num_ups + 1} to {num_ups + depth}."
             )
-        self.per_set, self.stride, self.variance = per_set, stride, variance
-        self.grid, self.align_corners = grid, align_corners
+        self.per_set = per_set
+        self.stride = stride
+        self.variance = variance
+        self.grid = grid
+        self.align_corners = align_corners
         num_motions = num_landmarks // per_set + 1
         self.hourglass = AvgpoolHourglass(
             inputs=3 * num_motions + num_landmarks + 1,
@@ -108,7 +111,7 @@ class ThinPlate(nn.Module):
 
     @staticmethod
     def derive_arguments(sizes: Sizes) -> dict[str, Any]:
-        """Suit the size of the images, and divide the landmarks into sets of equal size."""
+        """Fit the hourglass to the image size, and divide the landmarks into equal sets."""
         count = sizes.arguments["num_landmarks"]
         divisors = [n for n in range(MIN_PER_SET, count + 1) if count % n == 0] or [count]
         per_set = min(divisors, key=lambda n: abs(n - sizes.arguments["per_set"]))
@@ -168,7 +171,7 @@ class ThinPlate(nn.Module):
             at_least_float32(points.xy).unflatten(1, (-1, self.per_set)).flatten(0, 1)
             for points in (landmarks, source_landmarks)
         )
-        with torch.autocast(driving.device.type, enabled=False):  # in bfloat16 off by a pixel
+        with torch.autocast(driving.device.type, enabled=False):  # bfloat16 would be off by a pixel
             spline_grids = fit(driving, source, SPLINE_SMOOTHING).grid(height, width, self.grid)
         background_grid = plane(height, width, self.grid, spline_grids)
         background_grid = background_grid.expand(len(landmarks.xy), -1, -1, -1)
