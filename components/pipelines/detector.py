@@ -21,15 +21,15 @@ MAX_POSES = 400  # annotated poses passed to `bottleneck.learn`
 class Detector(BasePipeline):
     """encoder -> bottleneck, on the driving image and on its warped view.
 
-    Other pipelines can initialise their encoder and bottleneck from it with ``train.init``.
+    Other pipelines can initialise their encoder and bottleneck from this one with ``train.init``.
 
     Args:
         encoder: maps an image to maps of landmarks.
-        bottleneck: maps these to landmarks.
+        bottleneck: converts the encoder's maps to landmarks.
         tta_rotations: number of 90-degree rotations of a (square) image over which ``predict``
             averages the maps; use 4 for a model trained with arbitrary rotations.
-        backbone: pretrained features, such as ``encoders/pretrained``. A small head on them then
-            replaces ``encoder``, and gives outputs of the same shapes.
+        backbone: pretrained feature extractor, such as ``encoders/pretrained``. If given, a small
+            head on its features replaces ``encoder``, with outputs of the same shapes.
 
     Source: thewlis sec 3
     """
@@ -47,8 +47,11 @@ class Detector(BasePipeline):
         backbone: Encoder | None = None,
     ) -> None:
         super().__init__()
-        encoder, self.fit_encoder = on_backbone(encoder, bottleneck, backbone), backbone is not None
-        self.encoder, self.bottleneck, self.tta_rotations = encoder, bottleneck, tta_rotations
+        encoder = on_backbone(encoder, bottleneck, backbone)
+        self.fit_encoder = backbone is not None
+        self.encoder = encoder
+        self.bottleneck = bottleneck
+        self.tta_rotations = tta_rotations
         self.infers = frozenset(nested("landmarks", bottleneck))
         self.fills = self.infers | {"warped_landmarks"}
         if "earlier" in encoder.fills:

@@ -24,13 +24,15 @@ MAX_POSES = 5000  # of data.prior
 class Distillation(BasePipeline):
     """encoder -> bottleneck, trained towards the landmarks of a frozen teacher.
 
-    The teacher runs once per training image, and its landmarks follow the augmentation. It is
-    scored beside the student, and is no part of a loaded or published model.
+    The teacher runs once per training image, and its landmarks are transformed with the
+    augmentation. The teacher is evaluated alongside the student, but is not part of a loaded or
+    published model.
 
     Args:
         encoder: the student; maps an image to maps of landmarks.
-        bottleneck: maps these to landmarks.
-        input_size: side to which the student reduces the images, which have the teacher's size.
+        bottleneck: converts the encoder's maps to landmarks.
+        input_size: side to which images, which come at the teacher's size, are downsampled for the
+            student.
         teacher: a trained pipeline, whose weights come from ``train.init``.
         edges: limbs between the landmarks, for drawings and tables.
         prior: turns the teacher's landmarks into the keypoints of the poses in ``data.prior``,
@@ -56,7 +58,9 @@ class Distillation(BasePipeline):
         prior: ShapePrior | None = None,
     ) -> None:
         super().__init__()
-        self.encoder, self.bottleneck, self.input_size = encoder, bottleneck, input_size
+        self.encoder = encoder
+        self.bottleneck = bottleneck
+        self.input_size = input_size
         self.teacher: Any = teacher
         self.prior = prior
         self.edges = [(a, b) for a, b in edges]
@@ -88,12 +92,13 @@ class Distillation(BasePipeline):
         """Return the images of ``data.train``, labelled by the teacher.
 
         Raises:
-            ConfigError: the prior cannot be fitted to them and to ``data.prior``.
+            ConfigError: ``prior`` cannot be fitted to the teacher's landmarks and ``data.prior``.
         """
         super().prepare(dataset, cache)
         if self.teacher is None:
             return dataset
-        key, device = fingerprint(self.teacher.state_dict(), ""), next(self.parameters()).device
+        key = fingerprint(self.teacher.state_dict(), "")
+        device = next(self.parameters()).device
         if self.prior is not None and cache.prior is None:
             raise ConfigError("model.prior needs poses. Add data.prior, such as datasets/poses.")
         items = PseudoLabelled(

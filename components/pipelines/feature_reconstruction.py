@@ -30,26 +30,27 @@ from registry.roles import PIPELINES
 class FeatureReconstruction(BasePipeline):
     """encoder -> bottleneck -> rasterizer -> decoder of the encoder's own features.
 
-    Pretrained features say which part a patch shows, whatever its colour, so that no second image
-    has to supply the appearance: the object's mean feature does. The background's features are
-    replaced by that mean, which leaves the landmarks nothing to explain there.
+    Pretrained features identify the part that a patch shows, regardless of its colour. The object's
+    mean feature therefore serves as the appearance, and no second image is needed. Background
+    features are replaced by that mean, so the landmarks have nothing to explain there.
 
     Args:
         encoder: returns maps, frozen features and foreground, as ``encoders/feature_head``.
-        bottleneck: maps the maps to landmarks.
-        rasterizer: draws them, best at the size of the features.
+        bottleneck: converts the encoder's maps to landmarks.
+        rasterizer: draws the landmarks, ideally at the size of the features.
         decoder: maps the drawn landmarks and the mean feature to features.
         prior: scores the landmarks' skeletons against those of unpaired poses, which gives the
-            landmarks the meaning of the prior's keypoints. They start from its mean pose, so the
-            prior must place its poses as the images do.
-        prior_rasterizer: draws these skeletons, or passes on their coordinates.
-        backbone: pretrained features, such as ``encoders/pretrained``. A small head on them then
-            replaces ``encoder``, and gives outputs of the same shapes.
-        pairs: take the mean feature from the source, and give its landmarks and features to the
-            losses too.
-        min_rating: above 0, ``zoo.predict`` moves its crop until the points lie as in the prior,
-            and gives none unless the better half of their scores has this mean. It needs
-            ``bottlenecks/near_prior``, which knows their usual places.
+            landmarks the meaning of the prior's keypoints. The landmarks start at the prior's mean
+            pose, so its poses must be framed like the subjects in the images.
+        prior_rasterizer: draws the skeletons for ``prior``, or passes on their coordinates.
+        backbone: pretrained feature extractor, such as ``encoders/pretrained``. If given, a small
+            head on its features replaces ``encoder``, with outputs of the same shapes.
+        pairs: take the mean feature from the source image, and also output the source's landmarks
+            and features for the losses.
+        min_rating: minimum confidence of a pose, which is the mean of the higher half of its
+            scores. If positive, ``zoo.predict`` re-crops until the landmarks are framed as in the
+            prior, and discards less confident poses. Needs ``bottlenecks/near_prior``, which holds
+            the prior's mean pose.
 
     Source: imm sec 3; keypointgan eq 5
     Differs: features instead of pixels, by default from one image instead of a pair; the critic
@@ -79,9 +80,13 @@ class FeatureReconstruction(BasePipeline):
             raise ValueError("a prior needs a prior_rasterizer, such as rasterizers/skeleton.")
         if min_rating and not hasattr(type(bottleneck), "usual_pose"):
             raise ValueError("min_rating needs bottlenecks/near_prior. Set it to 0.")
-        self.encoder, self.bottleneck, self.min_rating = encoder, bottleneck, min_rating
-        self.rasterizer, self.decoder = rasterizer, decoder
-        self.prior, self.prior_rasterizer = prior, prior_rasterizer
+        self.encoder = encoder
+        self.bottleneck = bottleneck
+        self.min_rating = min_rating
+        self.rasterizer = rasterizer
+        self.decoder = decoder
+        self.prior = prior
+        self.prior_rasterizer = prior_rasterizer
         self.infers = frozenset({*nested("landmarks", bottleneck), "foreground"})
         self.fills = self.infers | {"drawn", "features", "decoded_features", "warped_landmarks"}
         if prior is not None:
@@ -92,7 +97,7 @@ class FeatureReconstruction(BasePipeline):
 
     @property
     def usual_pose(self) -> Tensor | None:
-        """That of the bottleneck (K, 3), if it has one."""
+        """The bottleneck's ``usual_pose`` (K, 3), or None."""
         return getattr(self.bottleneck, "usual_pose", None)
 
     def forward(self, batch: Batch) -> Outputs:
@@ -125,7 +130,7 @@ class FeatureReconstruction(BasePipeline):
 
     @staticmethod
     def connect_parts(wiring: Wiring) -> None:
-        """Offer each part what ``forward`` gives it, so that its sizes can be worked out."""
+        """Trace the data flow of ``forward`` through the parts, to infer their sizes."""
         encoding, landmarks = connect_detector(wiring, FEATURES)
         map_size = as_size(need(encoding, "features").shape[-2:])
         wiring.draft.set(wiring.key("rasterizer.map_size"), map_size)
@@ -144,7 +149,7 @@ class FeatureReconstruction(BasePipeline):
         """Fit the parts that can be fitted to images of ``data.train``, or to the prior's poses.
 
         Raises:
-            ConfigError: they show no object.
+            ConfigError: the images show no object.
         """
         poses = fit_to_prior(self, cache)
         if hasattr(self.encoder, "learn_images"):
@@ -153,7 +158,7 @@ class FeatureReconstruction(BasePipeline):
         return dataset
 
     def limbs(self) -> list[tuple[int, int]]:
-        """Return the limbs of the prior's skeleton, or else those that the decoder sees."""
+        """Return the limbs of ``prior_rasterizer``, or else those of ``rasterizer``."""
         of_prior = select_limbs(self.prior_rasterizer.edges()) if self.prior_rasterizer else []
         return of_prior or select_limbs(self.rasterizer.edges())
 

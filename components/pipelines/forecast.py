@@ -38,7 +38,7 @@ STATE_MATRICES = {
 class Forecast(RenderingMixin, BasePipeline):
     """Landmark states of the context frames -> predictor -> future states -> rendered frames.
 
-    It also draws an image in other poses, as its image pipeline does.
+    Like its ``image_pipeline``, this pipeline can also render an image in other poses.
 
     Args:
         image_pipeline: trained and frozen; detects landmarks in images and renders an image in
@@ -46,17 +46,17 @@ class Forecast(RenderingMixin, BasePipeline):
         predictor: maps states and a number of steps to predictions; its ``state`` is the state type
             (components/ops/landmark_states.py).
         train_context: number of ground-truth states that the predictor receives in training.
-        steps: number of further states that it predicts from its own predictions in training.
+        steps: number of further states that the predictor rolls out autoregressively in training.
         context: number of context frames at inference; None for ``train_context``.
         mirror: also train on the mirrored clips.
-        tempo: largest logarithm of the factor by which a clip is played faster or slower in
-            training. It needs ``scored`` states.
-        context_background: take the background behind the subject from the context frames that
-            show it. That needs ``bottlenecks/regions``, a compositor and a still camera.
+        tempo: speed augmentation: clips are played faster or slower by a factor of up to
+            exp(``tempo``) in training. Needs ``scored`` states.
+        context_background: fill the background behind the subject from the context frames in which
+            it is visible. Needs ``bottlenecks/regions``, a compositor and a static camera.
 
     Attributes:
-        working_size: that of the image pipeline. Unless it is None, frames may have any size, and
-            so do the forecasts.
+        working_size: the image pipeline's ``working_size``. If it is not None, frames may have any
+            size, and forecasts have the same size.
 
     Source: factorized sec D; factorized fig 8; monkeynet sec 3.5
     """
@@ -86,10 +86,13 @@ class Forecast(RenderingMixin, BasePipeline):
                 "context_background needs an image_pipeline with a compositor and a working_size. "
                 "Set it to False."
             )
-        self.mirror, self.tempo, self.context_background = mirror, tempo, context_background
+        self.mirror = mirror
+        self.tempo = tempo
+        self.context_background = context_background
         self.image_pipeline: Any = image_pipeline
         self.predictor = predictor
-        self.train_context, self.steps = train_context, steps
+        self.train_context = train_context
+        self.steps = steps
         self.context = self.frames = context or train_context
         self.working_size: int | None = getattr(image_pipeline, "working_size", None)
         if predictor.latent:
@@ -97,7 +100,7 @@ class Forecast(RenderingMixin, BasePipeline):
 
     @cached_property
     def layer_names(self) -> tuple[str, ...]:
-        """The layers that it draws; see ``Renders``."""
+        """The names of the layers that the pipeline renders; see ``Renders``."""
         return find_layer_names(self.image_pipeline)
 
     def forward(self, batch: Batch) -> Outputs:
@@ -110,7 +113,7 @@ class Forecast(RenderingMixin, BasePipeline):
 
     @staticmethod
     def connect_parts(wiring: Wiring) -> None:
-        """Size the predictor, whose states hold what the image pipeline's landmarks have."""
+        """Size the predictor; use ``points`` states if the landmarks lack the needed matrices."""
         offered = Wiring(wiring.draft, wiring.key("image_pipeline")).connect().fields
         wiring.size("predictor")
         field = "affine" if wiring.argument("predictor.state") == "affine" else "cov"
@@ -161,9 +164,10 @@ class Forecast(RenderingMixin, BasePipeline):
     def iter_forecast(
         self, frames: Tensor, steps: int, last: Tensor, condition: Choice = None
     ) -> Iterator[Tensor]:
-        """Yield the frames of ``forecast`` one by one, drawn from the last frame at any size.
+        """Yield the frames of ``forecast`` one by one, rendered from ``last`` at its own size.
 
-        With ``context_background``, the context frames should have its shape too.
+        ``last`` is the last context frame, at any size. With ``context_background``, ``frames``
+        should have the same shape as ``last``.
 
         Shapes:
             (B, T, 3, S, S), steps, (B, 3, H, W) -> steps of (B, 3, H, W)
@@ -193,9 +197,9 @@ class Forecast(RenderingMixin, BasePipeline):
     def _iter_renders(
         self, frames: Tensor, states: Tensor, last: Tensor | None = None
     ) -> Iterator[Outputs]:
-        """Yield the last of the frames (B, T, 3, H, W) in each of the states (B, steps, K, S).
+        """Render the last of ``frames`` (B, T, 3, H, W) in each of ``states`` (B, steps, K, S).
 
-        ``last`` is that frame, if it is at hand in another size.
+        ``last``, if given, is the last frame at another size, and is rendered instead.
 
         Source: factorized sec D
         """
@@ -220,7 +224,7 @@ class Forecast(RenderingMixin, BasePipeline):
             yield replace(outputs, render=image, layers=replace(layers, background=background))
 
     def _find_unpredicted_shapes(self, images: Tensor) -> dict[str, Any]:
-        """Return the covariances and affine maps of images, unless the states hold them."""
+        """Return the landmarks' covariances and affine maps that the states do not include."""
         predicted = STATE_MATRICES.get(self.predictor.state, ("",))[0]
         names = [name for name in ("cov", "affine") if name != predicted]
         if predicted and not any(f"landmarks.{n}" in self.image_pipeline.fills for n in names):
@@ -307,7 +311,8 @@ class Forecast(RenderingMixin, BasePipeline):
         """Return the states of all frames of a dataset, so that training needs no images.
 
         Args:
-            dataset: a datasets/clips. Any other one is returned, and read anew in each step.
+            dataset: a datasets/clips. Any other dataset is returned unchanged, and its states are
+                computed in each step.
             cache: stores the states, so that a resumed or repeated run need not compute them again.
         """
         if not all(hasattr(dataset, name) for name in ("clips", "frame_dataset", "length")):

@@ -39,7 +39,7 @@ from registry.protocols import (
 from registry.roles import PIPELINES
 
 IMAGE_FIELDS = ("deformed", "render")
-# a source, its reduction to the working size, its landmarks, and the decoder's features of it
+# the source, the source at the working size, its landmarks, and its decoder features
 Encoded = tuple[Tensor, Tensor, Landmarks, Any]
 
 
@@ -49,10 +49,10 @@ class MotionTransfer(RenderingPipeline):
 
     Args:
         encoder: maps an image to the maps of its landmarks.
-        bottleneck: maps these to landmarks.
-        motion: source image and both images' landmarks to the motion between the images.
-        decoder: source image and motion to the driving image; ``encode`` extracts the source's
-            features, ``decode`` warps and decodes them, ``deform`` only warps.
+        bottleneck: converts the encoder's maps to landmarks.
+        motion: maps the source image and both images' landmarks to the dense motion between them.
+        decoder: maps the source image and the motion to the driving image; ``encode`` extracts the
+            source's features, ``decode`` warps and decodes them, ``deform`` only warps.
         background: maps both images to the affine motion of the background, as caused by a moving
             camera; None for a static background. Animation always keeps the source's background
             static.
@@ -70,8 +70,8 @@ class MotionTransfer(RenderingPipeline):
         working_size: side to which images are reduced for landmarks and motion. All methods then
             take images of any size and shape, and render at the size of the source; this needs a
             decoder such as ``decoders/layered``. None works at the size of the images.
-        backbone: pretrained features, such as ``encoders/pretrained``. A small head on them then
-            replaces ``encoder``, and gives outputs of the same shapes.
+        backbone: pretrained feature extractor, such as ``encoders/pretrained``. If given, a small
+            head on its features replaces ``encoder``, with outputs of the same shapes.
 
     Source: fomm fig 2; monkeynet fig 2; lee fig 1
     """
@@ -143,7 +143,8 @@ class MotionTransfer(RenderingPipeline):
             source_landmarks = map_tensors(both, lambda tensor: tensor.chunk(2)[0])
             landmarks = map_tensors(both, lambda tensor: tensor.chunk(2)[1])
         else:
-            source_landmarks, landmarks = self.find_landmarks(source), self.find_landmarks(driving)
+            source_landmarks = self.find_landmarks(source)
+            landmarks = self.find_landmarks(driving)
         background = self._background_motion(source, driving)
         encoded = self._encode(source, source_landmarks)
         outputs = self._reconstruct(encoded, landmarks, *background)
@@ -158,14 +159,15 @@ class MotionTransfer(RenderingPipeline):
         if batch.warped is not None:
             further["warped_landmarks"] = self.find_landmarks(batch.warped)
         if self.image_critic is not None:
-            render, target = need(outputs, "render"), need(batch, "target")
+            render = need(outputs, "render")
+            target = need(batch, "target")
             condition = self._critic_condition(landmarks, render)
             further["image_critic"] = critic_scores(self.image_critic, render, target, *condition)
         return replace(outputs, **further)
 
     @staticmethod
     def connect_parts(wiring: Wiring) -> None:
-        """Offer each part what ``forward`` gives it, so that its sizes can be worked out."""
+        """Trace the data flow of ``forward`` through the parts, to infer their sizes."""
         image = wiring.image
         _, landmarks = connect_detector(wiring)
         wiring.wanted.update(wiring.reads("decoder"))
@@ -194,7 +196,8 @@ class MotionTransfer(RenderingPipeline):
         """Draw an encoded source in the pose of some landmarks."""
         source, reduced, source_landmarks, features = encoded
         motion = self.motion(reduced, landmarks, source_landmarks, *background)  # T_{S<-D}
-        render, layers = self.decoder.decode(features, motion), None
+        render = self.decoder.decode(features, motion)
+        layers = None
         if self.compositor is not None and self.rasterizer is not None:
             drawn, source_drawn = (
                 conform_drawing(
@@ -255,7 +258,7 @@ class MotionTransfer(RenderingPipeline):
 
     @cached_property
     def layer_names(self) -> tuple[str, ...]:
-        """The layers that it draws; see ``Renders``."""
+        """The names of the layers that the pipeline renders; see ``Renders``."""
         return compositor_layers(self)
 
     @torch.no_grad()

@@ -23,8 +23,9 @@ NEW_LANDMARKS = (
 class PoseDiscovery(FeatureReconstruction):
     """``pipelines/feature_reconstruction`` whose limbs are the skeleton of its training data.
 
-    ``datasets/point_tracks`` finds such a skeleton. It is stored with the weights, so results and
-    published models have it. With other data, the model keeps the limbs that it has, at first none.
+    The skeleton comes from ``datasets/point_tracks``. It is stored with the weights, so results and
+    published models include it. A dataset without a skeleton leaves the model's limbs unchanged; a
+    new model has none.
 
     Args:
         encoder, bottleneck, rasterizer, decoder: as in ``pipelines/feature_reconstruction``.
@@ -51,10 +52,10 @@ class PoseDiscovery(FeatureReconstruction):
         self.register_buffer("adjacency", torch.zeros(num_landmarks, num_landmarks))
 
     def prepare(self, dataset: Any, cache: RunCache) -> Any:
-        """Fit the encoder to the images of ``data.train``, and take their ``skeleton``.
+        """Fit the encoder to the images of ``data.train``, and store the dataset's ``skeleton``.
 
         Raises:
-            ConfigError: they show no object.
+            ConfigError: the images show no object.
         """
         if skeleton := getattr(dataset, "skeleton", None):
             if self.limbs() and self.limbs() != skeleton:

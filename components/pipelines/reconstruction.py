@@ -69,7 +69,8 @@ from registry.protocols import (
 )
 from registry.roles import PIPELINES
 
-DECODER_INPUT = "decoder_input"  # in the extra of a pose; it is drawn from the landmarks if absent
+# key of Landmarks.extra; if absent, the input is drawn from the landmarks
+DECODER_INPUT = "decoder_input"
 # fields that ``infer`` fills; those of landmarks and layers are included
 INFERENCE_FIELDS = {
     *("landmarks", "landmarks.cov", "landmarks.affine", "landmarks.score", "landmarks.prob"),
@@ -91,8 +92,8 @@ class Reconstruction(RenderingPipeline):
         compositor: blends the decoded foreground with a background taken from the source.
         prior: scores predicted pose images against drawn prior poses (D_Y).
         prior_image_critic: discriminates images rendered from prior poses, given the source (D_X).
-        prior_image_history: size of that critic's pool of earlier renders, each stored with its
-            source; 0 for no pool.
+        prior_image_history: size of the pool of earlier renders for ``prior_image_critic``, each
+            stored with its source; 0 for no pool.
         prior_image_size: height and width in pixels of the images in that pool.
         image_critic: discriminates renders from their targets (the factorized model on KTH).
         scene_critic: classifies whether two drawn poses come from the same clip (DRNET); training
@@ -104,12 +105,12 @@ class Reconstruction(RenderingPipeline):
         prior_cycle: also encode the image rendered from a prior pose (CycleGAN's second cycle).
         reference_bottleneck: frozen copy of the pre-trained bottleneck that corrects left-right
             flips (front and back views) at test time.
-        flip_pairs: left and right landmarks that this correction swaps.
+        flip_pairs: left and right landmarks that ``reference_bottleneck`` may swap.
         symmetric_pairs: encode every image only once if ``transforms/both_ways`` is the last
             transform that changes the images. Other batches are encoded as usual.
         fit_encoder: fit ``encoders/feature_head`` to training images before the first step.
-        backbone: pretrained features, such as ``encoders/pretrained``. A small head on them then
-            replaces ``encoder``, and gives outputs of the same shapes.
+        backbone: pretrained feature extractor, such as ``encoders/pretrained``. If given, a small
+            head on its features replaces ``encoder``, with outputs of the same shapes.
         feature_decoder: in training, also decodes the pretrained features of the driving image from
             its landmarks, for ``losses/feature_reconstruction``; needs ``encoders/feature_head``.
         prior_rasterizer: draws the landmarks and the prior's poses for ``prior``, or passes on
@@ -245,7 +246,8 @@ class Reconstruction(RenderingPipeline):
         # x^ = Psi(y*, x')
         render, layers = self._render(pose.drawn, appearance, source, source_pose)
 
-        maps, edges = need(pose.encoding, "maps"), self.rasterizer.edges()
+        maps = need(pose.encoding, "maps")
+        edges = self.rasterizer.edges()
         outputs: dict[str, Any] = {
             "landmarks": pose.landmarks,
             "source_landmarks": source_pose.landmarks if source_pose else None,
@@ -285,7 +287,7 @@ class Reconstruction(RenderingPipeline):
 
     @staticmethod
     def connect_parts(wiring: Wiring) -> None:
-        """Offer each part what ``forward`` gives it, so that its sizes can be worked out."""
+        """Trace the data flow of ``forward`` through the parts, to infer their sizes."""
         image = wiring.image
         judges_landmarks = bool(wiring.argument("prior_rasterizer"))
         if not judges_landmarks:
@@ -436,7 +438,8 @@ class Reconstruction(RenderingPipeline):
         Source: keypointgan sec 5
         """
         pose = self._encode_pose(images)
-        landmarks, drawn = pose.landmarks, pose.drawn
+        landmarks = pose.landmarks
+        drawn = pose.drawn
         if not self.through_bottleneck:
             drawn = self.rasterizer(landmarks)
         if self.reference_bottleneck is not None:
@@ -490,7 +493,7 @@ class Reconstruction(RenderingPipeline):
 
     @cached_property
     def layer_names(self) -> tuple[str, ...]:
-        """The layers that it draws; see ``Renders``."""
+        """The names of the layers that the pipeline renders; see ``Renders``."""
         return compositor_layers(self)
 
     @torch.no_grad()
@@ -516,7 +519,8 @@ class Reconstruction(RenderingPipeline):
     def driver(self, source: Tensor, initial: Tensor | None, adapt_scale: bool) -> Driver:
         """Return the function that gives the poses of driving frames; see ``Renders``.
 
-        A copied pose holds the decoder's input, which in the CycleGAN ablations is the pose image.
+        Without ``initial``, each pose only holds the decoder's input for its frame, which in the
+        CycleGAN ablations is the pose image.
 
         Shapes:
             (1, 3, H, W), (1, 3, H, W) -> function of (T, 3, H, W) to Landmarks
