@@ -16,17 +16,19 @@ from registry.roles import PREDICTORS
 @PREDICTORS.register_module("predictors/gru")
 @only_with("condition_key", lambda a: a.condition_key, "condition_values")
 class Gru(nn.Module):
-    """Context states, then zeros in; absolute states out, so the hidden state drives the motion.
+    """Feed the context states, then zeros, to a GRU that outputs absolute states.
 
     Args:
         num_landmarks: K.
         width: channels of the GRU.
         state: state type: mean and ``cholesky`` factor, mean and ``covariance`` (predicted as
             A^T A), or mean and ``affine`` map.
-        delay: number of zero inputs before its first prediction of a future state; 1 in the
+        delay: number of zero inputs before the first prediction of a future state; 1 in the
             official code.
-        condition_key: the entry of ``Batch.extra`` that says what happens in a clip, if any.
-        condition_values: the names of its classes, or its length if it is a vector.
+        condition_key: key in ``Batch.extra`` of a clip's condition, such as its action; None for an
+            unconditional predictor.
+        condition_values: class names of a categorical condition, or the length of a vector
+            condition.
 
     Shapes:
         states (B, T, K, S), steps -> (B, T - 1 + steps, K, S), the predictions of states
@@ -49,7 +51,8 @@ class Gru(nn.Module):
         condition_values: Sequence[str] | int = 0,
     ) -> None:
         super().__init__()
-        self.state, self.delay = state, delay
+        self.state = state
+        self.delay = delay
         state_dim = STATE_DIMS[state]
         self.gru = recurrent.GRU(state_dim * num_landmarks, width, batch_first=True)
         self.linear = nn.Linear(width, state_dim * num_landmarks)

@@ -20,9 +20,9 @@ from registry.roles import PREDICTORS
 class LearnedPrior(nn.Module):
     """An LSTM gets the last state and a latent vector, and returns the next change.
 
-    Where the next state is known, a second LSTM (the posterior) infers the latent vector from it. A
-    third (the prior) predicts it from earlier states; ``divergence`` is the KL divergence of the
-    two.
+    Where the next state is known, a second LSTM (the posterior) infers the latent vector from that
+    state. A third LSTM (the prior) predicts the latent vector from earlier states. ``divergence``
+    is the KL divergence of the posterior from the prior.
 
     Args:
         num_landmarks: K.
@@ -31,8 +31,10 @@ class LearnedPrior(nn.Module):
         width: channels of the LSTMs.
         depth: layers of the main LSTM; the others have one.
         state: state type: mean and ``cholesky`` factor, or ``points`` alone.
-        condition_key: the entry of ``Batch.extra`` that says what happens in a clip, if any.
-        condition_values: the names of its classes, or its length if it is a vector.
+        condition_key: key in ``Batch.extra`` of a clip's condition, such as its action; None for an
+            unconditional predictor.
+        condition_values: class names of a categorical condition, or the length of a vector
+            condition.
 
     Shapes:
         states (B, T, K, S), steps, noise (B, T - 1 + steps, latent) -> (B, T - 1 + steps, K, S),
@@ -54,7 +56,8 @@ class LearnedPrior(nn.Module):
         condition_values: Sequence[str] | int = 0,
     ) -> None:
         super().__init__()
-        self.state, self.latent = state, latent
+        self.state = state
+        self.latent = latent
         state_dim = STATE_DIMS[state] * num_landmarks
         self.lstm = recurrent.LSTM(2 * state_dim + latent, width, depth, batch_first=True)
         self.linear = nn.Linear(width, state_dim)

@@ -23,8 +23,10 @@ class Lstm(nn.Module):
         width: channels of each LSTM layer.
         depth: LSTM layers.
         state: state type: mean and ``cholesky`` factor, or ``points`` alone, as in DRNET.
-        condition_key: the entry of ``Batch.extra`` that says what happens in a clip, if any.
-        condition_values: the names of its classes, or its length if it is a vector.
+        condition_key: key in ``Batch.extra`` of a clip's condition, such as its action; None for an
+            unconditional predictor.
+        condition_values: class names of a categorical condition, or the length of a vector
+            condition.
 
     Shapes:
         states (B, T, K, S), steps -> (B, T - 1 + steps, K, S), the predictions of states
@@ -44,7 +46,8 @@ class Lstm(nn.Module):
         condition_values: Sequence[str] | int = 0,
     ) -> None:
         super().__init__()
-        self.state, state_dim = state, STATE_DIMS[state] * num_landmarks
+        self.state = state
+        state_dim = STATE_DIMS[state] * num_landmarks
         self.lstm = recurrent.LSTM(2 * state_dim, width, depth, batch_first=True)
         self.linear = nn.Linear(width, state_dim)
         if condition_key:
@@ -53,13 +56,15 @@ class Lstm(nn.Module):
     def forward(self, states: Tensor, steps: int, condition: Tensor | None = None) -> Tensor:
         state = at_least_float32(states).flatten(2)  # (B, T, S K)
         velocity = torch.diff(state, dim=1, prepend=state[:, :1])
-        lstm_state, predicted = None, []
+        lstm_state = None
+        predicted = []
         for _ in range(max(steps, 1)):
             inputs = add_condition(torch.cat((state, velocity), dim=-1), self, condition)
             hidden, lstm_state = self.lstm(inputs, lstm_state)
             velocity = self.linear(hidden)
             predicted.append(state + velocity)  # after the first pass, one state at a time
-            state, velocity = predicted[-1][:, -1:], velocity[:, -1:]
+            state = predicted[-1][:, -1:]
+            velocity = velocity[:, -1:]
         # with steps=0, the last prediction is not needed
         num_predictions = states.shape[1] - 1 + steps
         return torch.cat(predicted, dim=1)[:, :num_predictions].unflatten(2, states.shape[2:])

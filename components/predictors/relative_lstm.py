@@ -1,4 +1,4 @@
-"""An LSTM that continues the landmarks' motion, wherever the subject is and however large."""
+"""An LSTM that extrapolates landmark motion, invariant to the subject's position and scale."""
 
 from collections.abc import Sequence
 
@@ -16,30 +16,32 @@ from registry.conditions import only_with
 from registry.roles import PREDICTORS
 
 # Lengths are in units of the subject's size: the root mean square distance from its centre.
-USUAL_SIZE = 0.4  # in an image that is 2 wide; assumed if nobody is seen
-USUAL_SHAPE = (0.08, 0.0, 0.15, 0.8)  # Cholesky factor and score of a landmark that is not seen
-BORDER = 0.05  # of the image; a landmark this close to a side may be cut by it
-RESTLESS = 0.15  # a landmark that has moved this far in the context is free to move on
-TRAVELLING = 0.02  # per frame; a slower body is held in its place
+USUAL_SIZE = 0.4  # in normalized coordinates; assumed if no subject is visible
+USUAL_SHAPE = (0.08, 0.0, 0.15, 0.8)  # Cholesky factor and score of an absent landmark
+BORDER = 0.05  # in normalized coordinates; a landmark this near a side may be truncated
+RESTLESS = 0.15  # displacement in the context above which a landmark may keep moving
+TRAVELLING = 0.02  # body speed per frame below which the predicted translation is suppressed
 
 
 @PREDICTORS.register_module("predictors/relative_lstm")
 @only_with("condition_key", lambda a: a.condition_key, "condition_values")
 class RelativeLstm(nn.Module):
-    """Read poses and velocities relative to the body, then predict its path and the poses along it.
+    """Predict the body's trajectory and its poses from body-relative poses and velocities.
 
-    One LSTM reads the context, and a second unrolls the future without feedback, so errors do not
-    add up. What has not moved in the context stays nearly where it is. Landmarks that are absent,
-    as when the subject enters from the left or right, are filled in.
+    One LSTM encodes the context, and a second unrolls the future without feedback, so errors do not
+    accumulate. Landmarks that are static in the context stay nearly static. Absent landmarks, as
+    when the subject enters from the left or right, are filled in.
 
     Args:
         num_landmarks: K.
         width: channels of both LSTMs.
-        horizon: steps that are predicted at once, as in training. For more, it reads its own
-            predictions.
+        horizon: number of steps predicted at once, as in training. Longer forecasts feed the
+            predictions back as context.
         dropout: probability of dropping a channel before and after the LSTMs.
-        condition_key: the entry of ``Batch.extra`` that says what happens in a clip, if any.
-        condition_values: the names of its classes, or its length if it is a vector.
+        condition_key: key in ``Batch.extra`` of a clip's condition, such as its action; None for an
+            unconditional predictor.
+        condition_values: class names of a categorical condition, or the length of a vector
+            condition.
 
     Shapes:
         ``scored`` states (B, T, K, 6), steps -> (B, T - 1 + steps, K, 6), for the times 2 ... T +
@@ -63,7 +65,8 @@ class RelativeLstm(nn.Module):
         super().__init__()
         if horizon < 1:
             raise ValueError(f"horizon={horizon} must be at least 1.")
-        self.horizon, self.dropout = horizon, nn.Dropout(dropout)
+        self.horizon = horizon
+        self.dropout = nn.Dropout(dropout)
         self.embed = nn.Linear(9 * num_landmarks + 4, width)
         self.reader = recurrent.LSTM(width, width, batch_first=True)
         self.writer = recurrent.LSTM(width, width, batch_first=True)
@@ -76,11 +79,13 @@ class RelativeLstm(nn.Module):
 
     def forward(self, states: Tensor, steps: int, condition: Tensor | None = None) -> Tensor:
         context = at_least_float32(states)
-        results, shift = [context[:, :-1]], torch.zeros_like(context[:, :1, :1])
+        results = [context[:, :-1]]
+        shift = torch.zeros_like(context[:, :1, :1])
         for done in range(0, steps, self.horizon):
-            if done:  # its own predictions are whole, so no side of the image may seem to cut them
+            if done:  # re-centre, so that predicted poses do not look truncated by the image border
                 middle = F.pad(context[:, -1:, :, :2].mean(dim=2, keepdim=True), (0, 4))
-                context, shift = context - middle, shift + middle
+                context = context - middle
+                shift = shift + middle
             with torch.autocast(states.device.type, enabled=False):
                 future = self._predict(context, min(self.horizon, steps - done), condition)
             results.append(future + shift)
@@ -94,7 +99,9 @@ class RelativeLstm(nn.Module):
         spread = torch.cat((xy - centre, factor), dim=-1).square().sum(dim=-1, keepdim=True)
         totals = [(seen.square() * x).sum(dim=(1, 2), keepdim=True) for x in (spread, 1)]
         size = ((totals[0] + 0.05 * USUAL_SIZE**2) / (totals[1] + 0.05)).sqrt()
-        pose, factor, origin = (xy - centre) / size, factor / size, centre[:, -1:]
+        pose = (xy - centre) / size
+        factor = factor / size
+        origin = centre[:, -1:]
 
         tracked = seen * F.pad(seen[:, :-1], (0, 0, 0, 0, 1, 0))
         velocity = tracked * torch.diff(xy, dim=1, prepend=xy[:, :1]) / size
@@ -111,7 +118,7 @@ class RelativeLstm(nn.Module):
         hidden = self.writer(summary[:, -1:].expand(-1, steps, -1).contiguous(), memory)[0]
         outputs = at_least_float32(self.head(self.dropout(hidden)))[:, :, None]
 
-        # the path continues the speed of the landmarks that no side cuts
+        # the trajectory continues the velocity of the landmarks that are not truncated
         whole = (tracked * (1 - cut.abs()).square()).transpose(1, 2)
         speeds = weighted_mean(velocity.transpose(1, 2), whole)[:, None, :, 0]
         speed = weighted_median(speeds, whole.sum(dim=2)[:, None])

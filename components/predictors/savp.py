@@ -17,7 +17,8 @@ from registry.conditions import only_with
 from registry.roles import PREDICTORS
 from registry.testing.example_inputs import Example
 
-KERNEL_SIZE, NUM_KERNELS = 5, 4  # predicted (CDNA) kernels
+KERNEL_SIZE = 5
+NUM_KERNELS = 4  # predicted (CDNA) kernels
 MIN_KERNEL_WEIGHT = 1e-12  # before a kernel is normalised
 
 Memory = list[tuple[Tensor, Tensor] | None]
@@ -28,18 +29,18 @@ Memory = list[tuple[Tensor, Tensor] | None]
 class Savp(nn.Module):
     """A U-Net of convolutional LSTMs predicts kernels, new pixels and compositing masks.
 
-    It receives the last frame, the first frame and a latent vector. Where the next frame is known,
-    a posterior network infers the vector from both frames; otherwise it is sampled from a standard
-    normal distribution.
+    The network receives the last frame, the first frame and a latent vector. Where the next frame
+    is known, a posterior network infers the vector from the last and the next frame; otherwise the
+    vector is sampled from a standard normal distribution.
 
     Args:
         image_size: side of the frames, a multiple of 8.
         latent: dimension of the latent vector; 32 for KTH, 8 for BAIR. 0 for the deterministic
             variant.
         width: channels of the largest map; 32 in the official code.
-        posterior_width: the same for the posterior network; 64 in the official code.
-        train_context: ground-truth frames in training, after which it continues from its
-            predictions.
+        posterior_width: channels of the posterior network's first layer; 64 in the official code.
+        train_context: number of ground-truth frames in training, after which predictions are fed
+            back.
 
     Shapes:
         frames (B, T, 3, H, W), steps, noise (B, T - 1 + steps, latent)
@@ -47,8 +48,9 @@ class Savp(nn.Module):
     Range:
         [0, 1]
     Source: savp sec 3
-    Differs: as in the official code for 64 pixels, which has maps of 32, 16 and 8 at any size here;
-        in training, its own frames are fed back from the beginning instead of by scheduled sampling
+    Differs: the architecture is the official one for 64 pixels (maps of 32, 16 and 8), at any image
+        size; in training, predicted frames are fed back from the start instead of by scheduled
+        sampling
     """
 
     def __init__(
@@ -61,7 +63,8 @@ class Savp(nn.Module):
         train_context: int = 10,
     ) -> None:
         super().__init__()
-        self.latent, self.train_context = latent, train_context
+        self.latent = latent
+        self.train_context = train_context
         self.divergence: Tensor | None = None
         w, z = width, latent
         encoder_specs = ((6, w, 5), (w, 2 * w, 3), (2 * w, 4 * w, 3))
@@ -99,7 +102,8 @@ class Savp(nn.Module):
 
     def _sample_latents(self, frames: Tensor, steps: int, noise: Tensor | None) -> Tensor:
         """Return the latent vector (B, T - 1 + steps, latent) of each step."""
-        batch, num_pairs = frames.shape[0], frames.shape[1] - 1
+        batch = frames.shape[0]
+        num_pairs = frames.shape[1] - 1
         shape = (batch, num_pairs + steps, self.latent)
         if noise is None:
             noise = upload(torch.randn(shape), frames) if self.training else frames.new_zeros(shape)
@@ -118,7 +122,8 @@ class Savp(nn.Module):
         self, image: Tensor, first: Tensor, latent: Tensor, memory: Memory
     ) -> Tensor:
         """Return the frame after ``image``; ``memory`` is updated."""
-        x, levels = torch.cat((image, first), dim=1), []
+        x = torch.cat((image, first), dim=1)
+        levels = []
         for index, layer in enumerate(self.shrink):
             x = F.avg_pool2d(layer(_concat_latent(x, latent)), 2)
             x = self._step_lstm(index, x, latent, memory)

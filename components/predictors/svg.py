@@ -15,14 +15,15 @@ from registry.testing.example_inputs import Example
 class Svg(nn.Module):
     """encoder -> predictor -> decoder, with skip connections from an earlier frame.
 
-    After the context frames, it encodes its own predictions.
+    After the context frames, predicted frames are encoded and fed back.
 
     Args:
         encoder: a frame to a vector and larger maps: ``encoders/embedding``.
         predictor: predicts the next vectors, reshaped to points: ``predictors/learned_prior``.
         decoder: ``decoders/embedding``.
         train_context: number of context frames in training. As in the official code, skip
-            connections come from the previous frame, but at the latest from the last of these.
+            connections come from the previous frame within the context, and from the last context
+            frame afterwards.
 
     Shapes:
         frames (B, T, 3, H, W), steps, noise -> (B, T - 1 + steps, 3, H, W)
@@ -35,8 +36,11 @@ class Svg(nn.Module):
         self, *, encoder: Encoder, predictor: Predictor, decoder: Decoder, train_context: int = 10
     ) -> None:
         super().__init__()
-        self.encoder, self.predictor, self.decoder = encoder, predictor, decoder
-        self.train_context, self.latent = train_context, predictor.latent
+        self.encoder = encoder
+        self.predictor = predictor
+        self.decoder = decoder
+        self.train_context = train_context
+        self.latent = predictor.latent
         self.divergence: Tensor | None = None
 
     def forward(self, frames: Tensor, steps: int, noise: Tensor | None = None) -> Tensor:
@@ -62,7 +66,8 @@ class Svg(nn.Module):
 
     def _encode(self, frames: Tensor) -> tuple[Tensor, list[Tensor]]:
         """Return the vectors of frames as points (B, T, D / 2, 2), and their larger maps."""
-        encoding, shape = as_encoding(self.encoder(frames.flatten(0, 1))), frames.shape[:2]
+        encoding = as_encoding(self.encoder(frames.flatten(0, 1)))
+        shape = frames.shape[:2]
         levels = need(encoding, "levels")
         return need(encoding, "maps").view(*shape, -1, 2), [x.unflatten(0, shape) for x in levels]
 
