@@ -16,14 +16,14 @@ from registry.roles import PRIORS
 
 MIN_SAMPLES = 2  # images, and poses, for a covariance
 MAX_MATCHED = 300  # poses that are compared with every image
-NUM_ROUNDS = 4  # of tying landmarks to keypoints
+NUM_ROUNDS = 4  # alternations of fitting the landmark weights and estimating the poses
 RIDGE = 0.002
-OUTLINE_TEMPERATURE = 0.006  # of the squared distances between two sets of points
+OUTLINE_TEMPERATURE = 0.006  # in units of the Chamfer distance between two point sets
 NUM_SINKHORN_STEPS = 30
 TIE_RADIUS = 0.25  # a landmark is explained by the keypoints within about this distance
 TIE_PENALTY = 0.01
-SUM_PENALTY = 100.0  # keeps the weights of a landmark summing to one, so that it moves with a pose
-EXEMPLAR_SHARE = 0.9  # of its deviation from the mean that a pose keeps as a mixture component
+SUM_PENALTY = 100.0  # makes a landmark's weights sum to one, so that it translates with the pose
+EXEMPLAR_SHARE = 0.9  # shrinks each pose towards the mean to give a mixture component's centre
 MIN_STD = 0.005
 NUM_MODES = 20  # principal components of the poses that are kept
 MODE_NOISE = 0.003  # a mode with a smaller variance is mostly noise in the estimates
@@ -33,20 +33,21 @@ MODE_NOISE = 0.003  # a mode with a smaller variance is mostly noise in the esti
 class ShapeModel(nn.Module):
     """A linear map from landmarks to keypoints, fitted without any image that has keypoints.
 
-    Each image first gets the poses that cover the same places as its landmarks. These tie every
-    landmark to the keypoints near it, and the ties give each image its most likely pose. The
-    estimates are then moved onto the distribution of the poses, and regressed from the landmarks
-    relative to their centre and size, so that the map follows a subject that shifts or grows.
+    Each image is first matched to poses by the Chamfer distance to its landmarks. Two steps then
+    alternate: each landmark is fitted as an affine combination of nearby keypoints, and each
+    image's pose is estimated from these weights. Finally, the estimates are given the mean and
+    covariance of the poses, and regressed from the landmarks relative to their centre and size. The
+    map is thus equivariant to translation and scale.
 
-    The poses must show the views and directions that the images show, about as often. Fifty poses
-    and a hundred images are a reasonable least.
+    The poses must cover the same views and directions as the images, in similar proportions. Fifty
+    poses and a hundred images are a reasonable minimum.
 
     Args:
-        num_landmarks: K, of the model that discovered them; 30 or more work best.
-        num_keypoints: J, of the poses.
-        same_crop: whether the poses are in the coordinates of crops like the images, as when both
-            come from one benchmark. If not, each pose is fitted into the box of an image's
-            landmarks, which suits keypoints that reach the subject's ends, as an animal's do.
+        num_landmarks: K, the number of discovered landmarks; 30 or more work best.
+        num_keypoints: J, the number of keypoints of a pose.
+        same_crop: whether the poses and the images are cropped alike, as when both come from one
+            benchmark. If False, each pose is fitted into the bounding box of an image's landmarks,
+            which suits keypoints that reach the subject's extremities, as an animal's do.
         flip_pairs: left and right keypoints. If given, each pose is also used mirrored, which helps
             with few poses; the images must then show both sides about equally often.
 
@@ -103,7 +104,8 @@ class ShapeModel(nn.Module):
         pose_centre, pose_size = _box(poses)
         if self.same_crop:
             centre, size = pose_centre, pose_size = pose_centre.mean(dim=0), pose_size.mean(dim=0)
-        seen, poses = (landmarks - centre) / size, (poses - pose_centre) / pose_size
+        seen = (landmarks - centre) / size
+        poses = (poses - pose_centre) / pose_size
         exemplars = poses[evenly_spaced(len(poses), MAX_MATCHED)]
         estimates = match_outlines(seen, exemplars)
         for _ in range(NUM_ROUNDS):
@@ -133,15 +135,16 @@ def _box(points: Tensor) -> tuple[Tensor, Tensor]:
 
 
 def match_outlines(landmarks: Tensor, poses: Tensor) -> Tensor:
-    """Return for each image the mean of the poses that cover the same places as its landmarks.
+    """Return for each image the mean of the poses, weighted by their match with its landmarks.
 
-    The Chamfer distance needs no names. Sinkhorn's normalisation uses all poses equally often, so
-    that those which resemble every outline a little do not take all images.
+    The Chamfer distance needs no point correspondences. Sinkhorn normalisation uses all poses
+    equally often, so that poses that loosely resemble every outline do not attract all images.
 
     Shapes:
         (N, K, 2), (P, J, 2) -> (N, J, 2)
     """
-    keypoints, costs = poses.flatten(0, 1).float(), []
+    keypoints = poses.flatten(0, 1).float()
+    costs = []
     for points in landmarks.float():
         squared = torch.cdist(keypoints, points).square().view(*poses.shape[:2], -1)
         costs.append(squared.amin(dim=1).mean(dim=1) + squared.amin(dim=2).mean(dim=1))
@@ -170,7 +173,7 @@ def tie_landmarks(landmarks: Tensor, estimates: Tensor) -> tuple[Tensor, Tensor]
 
 
 def posterior_poses(landmarks: Tensor, poses: Tensor, weights: Tensor, variance: Tensor) -> Tensor:
-    """Return the expected pose of each image, given ties from :func:`tie_landmarks`.
+    """Return each image's posterior mean pose, given the result of :func:`tie_landmarks`.
 
     The prior is a mixture of Gaussians, one near each pose, with the mean and covariance of all
     poses. Unlike one Gaussian, it does not blend a subject that faces left with one facing right.
@@ -178,7 +181,8 @@ def posterior_poses(landmarks: Tensor, poses: Tensor, weights: Tensor, variance:
     Shapes:
         (N, K, 2), (P, J, 2), (K, J), (K,) -> (N, J, 2)
     """
-    seen, flat = landmarks.flatten(1), poses.flatten(1)
+    seen = landmarks.flatten(1)
+    flat = poses.flatten(1)
     centres = torch.lerp(flat.mean(dim=0), flat, EXEMPLAR_SHARE)
     covariance = (1 - EXEMPLAR_SHARE**2) * torch.cov(flat.T)
     covariance += MIN_STD**2 * torch.eye(flat.shape[1], dtype=flat.dtype)
@@ -192,10 +196,11 @@ def posterior_poses(landmarks: Tensor, poses: Tensor, weights: Tensor, variance:
 
 
 def match_moments(estimates: Tensor, poses: Tensor) -> Tensor:
-    """Move estimates as little as gives them the mean and the covariance of the poses.
+    """Transform the estimates minimally to match the mean and covariance of the poses.
 
-    This is the optimal transport between two Gaussians, within the poses' main modes. Landmarks
-    from coarse features understate how far a head turns, and this restores it.
+    This is the optimal transport between two Gaussians, within the poses' principal components. It
+    restores variation that landmarks from coarse features underestimate, such as how far a head
+    turns.
 
     Shapes:
         (N, J, 2), (P, J, 2) -> (N, J, 2)
@@ -212,7 +217,7 @@ def match_moments(estimates: Tensor, poses: Tensor) -> Tensor:
 
 
 def _power(matrix: Tensor, exponent: float) -> Tensor:
-    """Return a power of a symmetric matrix, without the directions in which it vanishes."""
+    """Return a power of a symmetric matrix, ignoring its null space."""
     values, vectors = torch.linalg.eigh(matrix)
     is_kept = values > 1e-12 * values[-1].clamp_min(1e-12)
     return vectors[:, is_kept] * values[is_kept] ** exponent @ vectors[:, is_kept].T
