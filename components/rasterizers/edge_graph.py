@@ -16,7 +16,7 @@ from registry.roles import RASTERIZERS
 
 @RASTERIZERS.register_module("rasterizers/edge_graph")
 class EdgeGraph(nn.Module):
-    """Draw the lines between all pairs of landmarks; where several meet, the brightest wins.
+    """Draw the lines between all pairs of landmarks, and take their maximum at each pixel.
 
     A line's strength is softplus(rate * parameter), about 0.018 at the start, and the same for all
     images: the graph is learned with the rest.
@@ -25,8 +25,8 @@ class EdgeGraph(nn.Module):
         num_landmarks: K; there are K (K - 1) / 2 edges.
         image_size: height and width of the image.
         thickness: squared distance at which a line has fallen to 1 / e.
-        rate: how much faster than other parameters the strengths learn under Adam, whose steps do
-            not depend on the size of gradients.
+        rate: learning-rate multiplier for the strengths under Adam, whose steps do not depend on
+            the size of gradients.
         grid: coordinate convention of the image; ``corners`` in the official code.
         stride: downsampling factor of the drawing, whose side is H = W = image_size / stride.
 
@@ -50,7 +50,10 @@ class EdgeGraph(nn.Module):
         stride: int = 1,
     ) -> None:
         super().__init__()
-        self.image_size, self.thickness, self.rate, self.grid = image_size, thickness, rate, grid
+        self.image_size = image_size
+        self.thickness = thickness
+        self.rate = rate
+        self.grid = grid
         self._stride = stride
         # only its upper triangle is used; a matrix, as in official checkpoints
         initial = torch.randn(num_landmarks, num_landmarks) / 10 - 4
@@ -61,7 +64,8 @@ class EdgeGraph(nn.Module):
         size = self.image_size // self._stride
         a, b = indices(self.pairs, self.raw).unbind(dim=1)
         strengths = F.softplus(self.rate * self.raw[a, b])
-        xy, thickness = landmarks.xy, self.thickness
+        xy = landmarks.xy
+        thickness = self.thickness
         return strongest_line(xy, self.pairs, strengths, thickness, size, size, self.grid)[:, None]
 
     def edges(self) -> Tensor:

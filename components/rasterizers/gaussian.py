@@ -27,8 +27,8 @@ class Gaussian(nn.Module):
         variance: variance of landmarks without a covariance, in every direction.
         scale: factor on the covariance; 1 / 0.64 in Lorenz et al., 2 in Monkey-Net.
         grid: coordinate convention of the maps; ``left_edge`` in the official code.
-        normaliser: number that maps are divided by, or ``sum``: each by its sum; 100 or ``sum`` in
-            Monkey-Net.
+        normaliser: divisor of the maps: a number, or ``sum`` for each map's own sum; 100 or ``sum``
+            in Monkey-Net.
 
     Shapes:
         Landmarks with xy (B, K, 2) and maybe cov (B, K, 2, 2) -> (B, K, h, w), h = H / stride
@@ -54,7 +54,9 @@ class Gaussian(nn.Module):
         super().__init__()
         self.size = map_size or as_size(image_size, stride)
         self.kernel = kernel
-        self.variance, self.scale, self.grid = variance, scale, grid
+        self.variance = variance
+        self.scale = scale
+        self.grid = grid
         self.normaliser = normaliser
 
     def forward(self, landmarks: Landmarks) -> Tensor:

@@ -16,8 +16,9 @@ from registry.roles import RASTERIZERS
 class GaussianPyramid(nn.Module):
     """Draw every landmark at several scales, as round Gaussians.
 
-    Each scale has half of the next one's side, the finest half of the image's. All are returned in
-    the finest size, each pixel of a coarser map repeated: every n-th pixel is that map.
+    The finest scale has half the image's side, and each coarser scale halves it again. All scales
+    are returned at the finest size by nearest-neighbour upsampling, so strided slicing recovers a
+    coarser map.
 
     Args:
         image_size: height and width of the image, a multiple of 2 to the number of scales.
@@ -44,7 +45,8 @@ class GaussianPyramid(nn.Module):
         steps = [2**i for i in reversed(range(len(variances)))]
         if image_size % (2 * steps[0]):
             raise ValueError(f"image_size must be a multiple of {2 * steps[0]}, not {image_size}.")
-        self.size, self.grid = image_size // 2, grid
+        self.size = image_size // 2
+        self.grid = grid
         self.scales = list(zip(steps, variances))
 
     def forward(self, landmarks: Landmarks) -> Tensor:

@@ -13,22 +13,23 @@ from registry.image_size import ImageSize, as_pair, as_size
 from registry.ports import Port, Ports
 from registry.roles import RASTERIZERS
 
-MAX_EXPONENT = 30.0  # smaller values would lead to denormal numbers, which are slow on a CPU
+MAX_EXPONENT = 30.0  # larger exponents would give denormal numbers, which are slow on a CPU
 
 
 @RASTERIZERS.register_module("rasterizers/limbs")
 class Limbs(nn.Module):
     """Draw the K keypoints, the E limbs and the T tips, each as exp(-d^2 / (2 sigma^2)).
 
-    A tip continues a limb beyond a keypoint at which the skeleton ends, as a hand continues its
-    forearm. Without it, a reconstruction pulls the wrist onto the hand, which it has to explain.
+    A tip extends a limb beyond an end keypoint of the skeleton, as a hand extends the forearm.
+    Without tips, reconstruction pulls the wrist onto the hand in order to explain it.
 
     Args:
         image_size: side of the image, or (height, width).
         edges: limbs, pairs of landmark indices.
         map_size: size of the maps, whatever the image's; None for ``image_size``.
-        sigma: the width of a limb, in an image that is 2 wide.
-        tip: how far a tip lies beyond its keypoint, as a share of the limb; 0 draws no tips.
+        sigma: standard deviation of a limb's profile, in normalized coordinates.
+        tip: distance of a tip beyond its keypoint, as a fraction of the limb's length; 0 draws no
+            tips.
 
     Shapes:
         Landmarks with xy (B, K, 2) -> (B, K + E + T, h, w)

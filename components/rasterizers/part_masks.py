@@ -11,16 +11,16 @@ from registry.ports import Port, Ports
 from registry.protocols import Rasterizer
 from registry.roles import RASTERIZERS
 
-DIRECT_GAIN = 3.0  # lets a landmark claim its own surroundings within a few steps
-BACKGROUND_LOGIT = 4.0  # far from all landmarks; on one of them, it is as far below 0
+DIRECT_GAIN = 3.0  # lets a landmark's neighbourhood be assigned to a part within a few steps
+BACKGROUND_LOGIT = 4.0  # background logit far from all landmarks; negated at a landmark
 
 
 @RASTERIZERS.register_module("rasterizers/part_masks")
 class PartMasks(nn.Module):
-    """A small network divides another rasterizer's drawing into parts and the background.
+    """A small network segments the maps of ``rasterizer`` into parts and background.
 
-    The background starts wherever that drawing is empty, and has no map of its own. With
-    ``decoders/part_colors``, an image is rebuilt only if the landmarks tell where its parts are.
+    Initially, the background is wherever those maps are empty; it has no output channel. With
+    ``decoders/part_colors``, an image can be reconstructed only if the landmarks locate its parts.
 
     Args:
         rasterizer: draws the landmarks as maps that are 0 where they are empty.
@@ -29,12 +29,12 @@ class PartMasks(nn.Module):
         width: channels of the network.
 
     Shapes:
-        Landmarks with xy (B, K, 2) -> (B, P, h, w), at the size of the other rasterizer's maps
+        Landmarks with xy (B, K, 2) -> (B, P, h, w), at the size of the maps of ``rasterizer``
     Range:
         [0, 1]; their sum is the subject's mask
 
     Raises:
-        ValueError: the other rasterizer draws no such maps.
+        ValueError: ``rasterizer`` does not draw maps that are 0 where they are empty.
     Source: factorized eq 5
     Differs: the paper's network gives one mask, and belongs to the compositor
     """
@@ -71,5 +71,5 @@ class PartMasks(nn.Module):
         return torch.cat((background, parts), dim=1).softmax(dim=1)[:, 1:]
 
     def edges(self) -> Tensor | None:
-        """Return the limbs of the other rasterizer."""
+        """Return the limbs of the wrapped rasterizer."""
         return self.rasterizer.edges()

@@ -11,7 +11,7 @@ from registry.roles import RASTERIZERS
 
 @RASTERIZERS.register_module("rasterizers/silhouette")
 class Silhouette(nn.Module):
-    """Return subject and shadow as ``bottlenecks/regions`` found them, or else the Gaussians.
+    """Return the subject and shadow mask of ``bottlenecks/regions``, or else summed Gaussians.
 
     Args:
         map_size: side of the map in which the Gaussians are drawn.
@@ -28,12 +28,14 @@ class Silhouette(nn.Module):
 
     def __init__(self, *, map_size: int = 64, variance: float = 0.01) -> None:
         super().__init__()
-        self.map_size, self.variance = map_size, variance
+        self.map_size = map_size
+        self.variance = variance
 
     def forward(self, landmarks: Landmarks) -> Tensor:
         if FOREGROUND in landmarks.extra:
             return find_silhouette(landmarks.extra)
-        xy, size = landmarks.xy, self.map_size
+        xy = landmarks.xy
+        size = self.map_size
         cov = circular(xy, self.variance) if landmarks.cov is None else landmarks.cov
         drawn = draw_gaussians(xy, 4 * cov, size, size, "exponential")
         if landmarks.score is not None:
