@@ -1,4 +1,4 @@
-"""Colour jitter that separates appearance from shape: one draw for pose, one for appearance."""
+"""Colour jitter that separates appearance from shape, with independent parameters for each."""
 
 from dataclasses import dataclass, replace
 
@@ -13,7 +13,7 @@ from registry.roles import TRANSFORMS
 @TRANSFORMS.register_module("transforms/appearance_pair")
 @dataclass(kw_only=True, eq=False)
 class AppearancePair:
-    """Jitter driving by one draw, source and target by another, ``warped`` by a third.
+    """Jitter colours independently for driving, for source and target together, and ``warped``.
 
     Args:
         contrast, saturation: factors are drawn from [1 - x, 1 + x].

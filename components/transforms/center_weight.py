@@ -14,11 +14,11 @@ from registry.roles import TRANSFORMS
 class CenterWeight:
     """Multiply ``batch.weight`` by a Gaussian that is 1 in the centre of the image.
 
-    A small model then spends its landmarks on the subject, as it would with a closer crop. Put this
-    before ``transforms/tps_pair``, which warps the weight with its target.
+    A small model then concentrates its landmarks on the subject, as with a tighter crop. Put this
+    transform before ``transforms/tps_pair``, which warps the weight together with the target.
 
     Args:
-        deviation: standard deviation of the Gaussian; the image is 2 wide and 2 high.
+        deviation: standard deviation of the Gaussian, in normalized coordinates.
 
     Shapes:
         Batch, seeds (B,) -> Batch with weight (B, 1, H, W)

@@ -22,9 +22,10 @@ class ColorJitter:
     Args:
         brightness, contrast, saturation: factors are drawn from [1 - x, 1 + x].
         hue: shift is drawn from [-hue, hue], in turns.
-        pair: also change source, target and scenes by the same draw, as plain data augmentation.
-        second_view: also change ``warped`` by a draw of its own, so that the two views cannot be
-            matched by their colours (DVE); ``transforms/second_view`` must come first.
+        pair: also jitter source, target and scenes with the same parameters, as plain data
+            augmentation.
+        second_view: also jitter ``warped`` with independent parameters, so that the two views
+            cannot be matched by their colours (DVE); ``transforms/second_view`` must come first.
 
     Shapes:
         Batch, seeds (B,) -> Batch
@@ -48,7 +49,8 @@ class ColorJitter:
             view = need(batch, "warped", "an earlier transforms/second_view")
             view_draw = [random.uniform(-r, r, 1, 1, 1) for r in ranges]
             batch = replace(batch, warped=jitter(view, view_draw))
-        driving, target = jitter(image, draw), image if batch.target is None else batch.target
+        driving = jitter(image, draw)
+        target = image if batch.target is None else batch.target
         if not self.pair:
             return replace(batch, driving=driving, target=target)
         source = need(batch, "source")

@@ -17,31 +17,32 @@ from components.training.foreground import prefer_finder
 from registry.contract import Batch, need
 from registry.roles import TRANSFORMS
 
-MAX_SHIFT = (0.5, 0.15)  # sideways and upwards, in an image that is 2 wide
+MAX_SHIFT = (0.5, 0.15)  # horizontal and vertical, in normalized coordinates
 MAX_CROP_SHIFT = (0.15, 0.15)
 STRETCH = 0.15  # largest logarithm of the change of the aspect ratio
-LEAVE = (0.3, 0.1)  # probability that a pasted source, and a pasted target, is cut by a side
-MAX_BRIGHTNESS = 0.88  # the mean of an image
-MIN_BORDER_PIXELS = 3  # of a subject that the left or right side of its frame cuts
+LEAVE = (0.3, 0.1)  # probabilities that a pasted source and a pasted target are partly out of frame
+MAX_BRIGHTNESS = 0.88  # upper limit on an image's mean after the gain
+MIN_BORDER_PIXELS = 3  # a subject with this many mask pixels on the side borders is truncated
 
 
 @TRANSFORMS.register_module("transforms/cut_and_paste")
 @dataclass(kw_only=True, eq=False)
 class CutAndPaste:
-    """Cut out the subject, and move both frames by the same random map.
+    """Cut out the subject, and apply the same random shift and scale to both frames.
 
     The subject is the finder's mask, or else what differs from the scene.
     A pasted subject also gets other colours and the background of another clip, and may be pushed
-    half out of the image. Thus a few individuals in a few scenes stand for many.
+    half out of the image. This diversifies a dataset of few individuals in few scenes.
 
     Args:
         paste: probability that the subject is pasted onto another background.
-        scale: largest logarithm of the change of size.
+        scale: range of the random scaling, as the logarithm of the factor.
         flip: mirror half of the pairs.
         shadow: probability that the subject casts a long shadow, as under a low sun.
         tint: largest relative change of each colour channel, in a third of the pasted layers.
-        cropped: the frames are crops that follow their subject. It then stays near the middle, and
-            the target shows it before the source's background, as it does with a finder's masks.
+        cropped: whether the frames are crops that follow the subject. If True, the subject stays
+            near the centre, and the target shows it on the source's background, as with a finder's
+            masks.
 
     Shapes:
         Batch with scenes, seeds (B,) -> Batch with ``extra.cutouts``
@@ -83,14 +84,15 @@ class CutAndPaste:
         images = torch.where(is_pasted[:, None, None, None], pasted, images)
         shadow = shadow * (1 - mask)
         images = images * (1 - shadow * _twice(random.uniform(0.25, 0.85, 1, 1, 1)))
-        offset, log_gain = random.uniform(-0.08, 0.08, 1, 1, 1), random.uniform(-0.3, 0.6, 1, 1, 1)
-        # no brighter than a camera would allow
+        offset = random.uniform(-0.08, 0.08, 1, 1, 1)
+        log_gain = random.uniform(-0.3, 0.6, 1, 1, 1)
+        # limit the gain to avoid overexposure
         limit = MAX_BRIGHTNESS / (images.chunk(2)[0].mean(dim=(1, 2, 3), keepdim=True) + 1e-3)
         gain = torch.minimum(log_gain.exp(), limit)
         source, driving = (images * _twice(gain) + _twice(offset)).clamp(0, 1).chunk(2)
         target = driving
         if self.cropped or batch.finder_mask is not None:
-            # The background has moved, and a render can only have that of the source.
+            # The background has moved, and a render can reproduce only the source's background.
             scene = warp(scenes.chunk(2)[0], grid.chunk(2)[0], padding="border")
             is_kept = torch.maximum(mask + shadow, is_pasted[:, None, None, None]).chunk(2)[1]
             if batch.finder_mask is not None and not self.cropped:
@@ -122,7 +124,7 @@ class CutAndPaste:
         limits = MAX_CROP_SHIFT if self.cropped else MAX_SHIFT
         left, top = (_twice(random.uniform(-limit, limit)) for limit in limits)
 
-        # a subject that its frame has cut must stay at the border, or the cut would show
+        # a truncated subject must stay at the border, or its cut edge would show
         side = _twice((centre * ~is_whole).unflatten(0, (2, -1)).sum(dim=0).sign())
         width = torch.where(side != 0, width.clamp(max=1), width)
         left = torch.where(side != 0, side * (1 - width), left)
@@ -135,7 +137,7 @@ class CutAndPaste:
         return _grid(x, y, direction * width, height, left, top), direction[:, None, None, None] < 0
 
     def _cast_shadow(self, random: ItemRandom, mask: Tensor, grid: Tensor) -> Tensor:
-        """Return the masks (2 B, 1, H, W) laid on the ground, where ``grid`` samples them."""
+        """Return shadows (2 B, 1, H, W): the masks projected on the ground, sampled at ``grid``."""
         y = axis(mask.shape[-2], like=mask)
         ground = torch.where(mask[:, 0].amax(dim=2) > 0.5, y, -1).amax(dim=1)[:, None, None] - 0.04
         slant = _twice(random.uniform(-1, 1, 1, 1).sign() * random.uniform(0.4, 1.2, 1, 1))
@@ -150,7 +152,8 @@ class CutAndPaste:
         """Return backgrounds (B, 3, H, W) that are moved, roughened, shaded and tinted."""
         height, width = backdrop.shape[-2:]
         x, y = axis(width, like=backdrop), axis(height, like=backdrop)[:, None]
-        size, direction = random.uniform(-0.35, 0.15).exp(), random.uniform(-1, 1).sign()
+        size = random.uniform(-0.35, 0.15).exp()
+        direction = random.uniform(-1, 1).sign()
         left, top = random.uniform(-0.4, 0.4), random.uniform(-0.4, 0.4)
         moved = warp(backdrop, _grid(x, y, direction * size, size, left, top), "reflection")
         shade = random.normal(1, 3, 3) * random.uniform(0, 0.08, 1, 1, 1)
@@ -177,7 +180,7 @@ class CutAndPaste:
 
 
 def _move_labels(batch: Batch, grid: Tensor) -> Batch:
-    """Move mask and keypoints as a grid (B, H, W, 2) does that scales and shifts each axis."""
+    """Transform mask and keypoints by a grid (B, H, W, 2) that scales and shifts each axis."""
     if batch.mask is not None:
         batch = replace(batch, mask=warp(batch.mask, grid))
     if batch.keypoints is None:
@@ -192,7 +195,7 @@ def _move_labels(batch: Batch, grid: Tensor) -> Batch:
 
 
 def _twice(values: Tensor) -> Tensor:
-    """Return the values of the pairs for their sources, and again for their targets."""
+    """Repeat per-pair values (B, ...) to (2 B, ...), for the sources and then the targets."""
     return torch.cat((values, values))
 
 

@@ -17,9 +17,9 @@ from registry.roles import TRANSFORMS
 class DifferenceTarget:
     """Set the target to the difference of driving and source: a still background is black.
 
-    Source and driving must be two frames of a clip. Put it after transforms that warp images, and
-    before those that change the colours of one of them. With a finder's masks, the background is
-    black even if the camera moves.
+    Source and driving must be two frames of a clip. Put this transform after those that warp
+    images, and before those that change the colours of only one image. With a finder's masks, the
+    background is black even if the camera moves.
 
     Shapes:
         Batch, seeds (B,) -> Batch with target (B, 3, H, W), three equal channels

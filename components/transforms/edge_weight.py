@@ -14,7 +14,8 @@ from registry.roles import TRANSFORMS
 class EdgeWeight:
     """Set the weight to 0 in a margin and 1 in the middle, with a smooth ramp between them.
 
-    Put it before the warp: ``transforms/tps_pair`` warps the weight with its target.
+    Put this transform before ``transforms/tps_pair``, which warps the weight together with the
+    target.
 
     Of 128 pixels, 10 on each side have weight 0; the next 20 form the ramp 0.5 + 0.5 tanh(t / 0.4),
     t from -1 to 1.
@@ -36,8 +37,10 @@ class EdgeWeight:
 
     @staticmethod
     def _ramp_1d(size: int, like: Tensor) -> Tensor:
-        margin, steps = round(10 / 128 * size), round(20 / 128 * size)
+        margin = round(10 / 128 * size)
+        steps = round(20 / 128 * size)
         ramp = 0.5 + 0.5 * torch.tanh(axis(steps, "corners", like) / 0.4)
         weight = like.new_ones(size, dtype=ramp.dtype)
-        weight[:margin], weight[margin : margin + steps] = 0, ramp
+        weight[:margin] = 0
+        weight[margin : margin + steps] = ramp
         return weight * weight.flip(0)

@@ -21,14 +21,15 @@ DRIVING_ONLY_FIELDS = ("mask", "weight", "keypoints", "flow")
 class FlipPair:
     """Exchange source and driving with probability 1/2, else mirror both with probability 1/2.
 
-    Everything that belongs to the driving image is mirrored with it. A second view is dropped, so
-    create it afterwards.
+    All annotations of the driving image are mirrored with it. A second view is dropped, so put
+    ``transforms/second_view`` after this transform.
 
     Args:
-        time: allow the exchange; if False, half of the pairs are mirrored.
-        flip_pairs: left and right keypoints that change places in a mirrored image, so that the
-            left ear is always that of the animal; nothing is mirrored if there are none. By
-            default, all keypoints keep their names.
+        time: allow swapping source and driving (a flip in time); if False, half of the pairs are
+            mirrored.
+        flip_pairs: left and right keypoints to swap in a mirrored image, so that "left ear" stays
+            the animal's left ear. An empty sequence disables mirroring. None mirrors without
+            swapping any keypoints.
 
     Shapes:
         Batch, seeds (B,) -> Batch
@@ -78,7 +79,9 @@ class FlipPair:
         flipped_driving = maybe_mirror(new_driving)
         mirror_factor = mirror[:, 0].to(driving.dtype)
         sign = 1 - 2 * mirror_factor * constant((1, 0), mirror_factor)  # of x, y
-        flow, points, visible = maybe_mirror(batch.flow), batch.keypoints, batch.visible
+        flow = maybe_mirror(batch.flow)
+        points = batch.keypoints
+        visible = batch.visible
         if points is not None:
             order = indices(flip_order(points.shape[1], self.flip_pairs or ()), points)
             is_mirrored = mirror[:, 0, 0]

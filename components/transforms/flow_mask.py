@@ -8,17 +8,18 @@ from components.ops.image.rescale import enlarge
 from registry.contract import Batch, need
 from registry.roles import TRANSFORMS
 
-MIN_CHANGE = 0.04  # of the colour; where it stays, the flow has only spread over a plain area
+MIN_CHANGE = 0.04  # minimum colour change; flow at unchanged pixels has only bled into a plain area
 
 
 @TRANSFORMS.register_module("transforms/flow_mask")
 class FlowMask:
     """Set ``mask`` to the speed of the optical flow, wherever the two images differ.
 
-    Put this before the transforms that warp or recolour the images, since they change both.
+    Put this transform before any that warp or recolour the images, since those change the flow and
+    the difference.
 
     Args:
-        full_speed: the length of the flow at which the mask is 1; the image is 2 wide.
+        full_speed: flow magnitude at which the mask reaches 1, in normalized coordinates.
 
     Shapes:
         Batch with flow (B, 2, h, w), seeds (B,) -> Batch with mask (B, 1, H, W) in [0, 1]

@@ -1,4 +1,4 @@
-"""Changes of exposure, light and camera that leave every pixel in its place."""
+"""Photometric augmentation: changes of exposure, lighting and camera, without geometry."""
 
 from dataclasses import dataclass, replace
 
@@ -19,15 +19,15 @@ BLUR_STD_PX = (0.3, 1.0)
 class Lighting:
     """Change saturation, gamma, gain, sharpness and black level of the driving image; add noise.
 
-    An argument of 0 turns its change off.
+    Setting an argument to 0 disables its effect.
 
     Args:
         gamma: the image is raised to a power whose logarithm is drawn from [-gamma, gamma].
         gain: the logarithm of the factor on all pixels is drawn from [-gain, gain].
-        offset: what is added to all pixels is drawn from [-offset, offset].
-        saturation: least and largest factor on the distance from grey.
-        color: standard deviation of the logarithm of a factor on each channel.
-        shadow: the same of a factor that varies smoothly over the image.
+        offset: the additive brightness offset is drawn from [-offset, offset].
+        saturation: (min, max) of the saturation factor.
+        color: standard deviation of the logarithm of a per-channel gain.
+        shadow: standard deviation of the logarithm of a gain that varies smoothly over the image.
         blur: probability of a Gaussian blur of up to one pixel.
         noise: largest standard deviation of the noise of each pixel.
         invert: probability of taking the negative of the image.
@@ -49,7 +49,8 @@ class Lighting:
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         image = need(batch, "driving")
-        random, size = ItemRandom(seeds, 37, image.device), image.shape[-2:]
+        random = ItemRandom(seeds, 37, image.device)
+        size = image.shape[-2:]
         gamma, log_gain, offset = (
             random.uniform(-limit, limit, 1, 1, 1) for limit in (self.gamma, self.gain, self.offset)
         )

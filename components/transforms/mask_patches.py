@@ -17,8 +17,8 @@ from registry.roles import TRANSFORMS
 class MaskPatches:
     """Fill most patches of the source with grey, with a new mask in every step.
 
-    Put it after all transforms that warp or mirror. Only training is masked: a trained model that
-    renders from an unmasked source mostly copies it.
+    Put this transform after all that warp or mirror. Masking applies only in training: given an
+    unmasked source, a trained model mostly copies it.
 
     Args:
         input_key: ``driving`` derives the source from the driving image, as in AutoLink, whatever

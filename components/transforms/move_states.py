@@ -1,4 +1,4 @@
-"""Vary the size, build and place of a subject's landmarks, and let it enter from the side."""
+"""Augment landmark states: vary a subject's size, proportions and position, and how it enters."""
 
 import math
 from dataclasses import dataclass, replace
@@ -12,28 +12,31 @@ from components.ops.regions import weighted_mean
 from registry.contract import Batch, need
 from registry.roles import TRANSFORMS
 
-MIN_TRAVEL = 0.1  # sideways during the context, for a subject that may enter; the image is 2 wide
-MIN_WIDTH = 0.012  # of an ellipse that a side cuts
-CONFUSION = (0.016, 0.064)  # deviation of x and y of a landmark when most of the subject is hidden
+# minimum horizontal travel in the context for a subject to enter; normalized coordinates
+MIN_TRAVEL = 0.1
+MIN_WIDTH = 0.012  # minimum width of an ellipse that the image border truncates
+# std of the noise on a landmark's x and y when most of the subject is hidden
+CONFUSION = (0.016, 0.064)
 
 
 @TRANSFORMS.register_module("transforms/move_states")
 @dataclass(kw_only=True, eq=False)
 class MoveStates:
-    """Scale and shift ``scored`` states, so that a predictor cannot learn its few clips by heart.
+    """Scale and shift ``scored`` states, so that a predictor cannot memorise its few clips.
 
-    A subject that travels may be shifted so far that it enters during the context. Its landmarks
-    there are cut by the side and disturbed, as an encoder would find them; later ones stay whole.
+    A moving subject may be shifted so far that it enters the image during the context. Its context
+    landmarks are then truncated by the border and perturbed, as an encoder would detect them. The
+    landmarks after the context are not truncated.
 
     Args:
-        context: states that the predictor sees; ``train_context`` of ``pipelines/forecast``.
-        scale: largest logarithm of the change of size; each axis changes by 0.6 of it more.
-        jitter: deviation of the logarithm of each ellipse's size, the same throughout a clip.
-        enter: probability that a travelling subject is made to enter.
+        context: number of context states; ``train_context`` of ``pipelines/forecast``.
+        scale: maximum logarithm of the scale factor; each axis varies by a further 0.6 ``scale``.
+        jitter: standard deviation of the logarithm of each ellipse's size, drawn once per clip.
+        enter: probability that a moving subject is shifted so that it enters from the side.
 
     Shapes:
-        Batch with states (B, T, K, 6), seeds (B,) -> Batch. One without states, such as the frames
-        of a preview, stays as it is.
+        Batch with states (B, T, K, 6), seeds (B,) -> Batch. A batch without states, such as the
+        frames of a preview, is returned unchanged.
     Source: none
     """
 
@@ -46,15 +49,19 @@ class MoveStates:
         if batch.states is None or batch.states.shape[-1] != 6:
             return batch
         xy, factor, score = need(batch, "states").split((2, 3, 1), dim=-1)
-        random, count, n = ItemRandom(seeds, 43, xy.device), xy.shape[2], self.context
+        random = ItemRandom(seeds, 43, xy.device)
+        count = xy.shape[2]
+        n = self.context
         centre = weighted_mean(xy[:, :n], score[:, :n].square())
         is_inside = (score[:, :n].mean(dim=2, keepdim=True) > 0.5) & (centre[..., :1].abs() < 0.85)
-        is_free, last = is_inside.all(dim=1, keepdim=True), centre[:, -1:]
+        is_free = is_inside.all(dim=1, keepdim=True)
+        last = centre[:, -1:]
 
-        # a subject that its own frame cuts must stay at that side
+        # a subject that is already truncated must stay at that border
         pivot = torch.where(is_free, last, torch.cat((last[..., :1].sign(), last[..., 1:]), dim=-1))
         zoom = random.uniform(-1, 1, 1, 1, 1) + 0.6 * random.uniform(-1, 1, 1, 1, 2)
-        zoom, build = (self.scale * zoom).exp(), self.jitter * random.normal(1, count, 5)
+        zoom = (self.scale * zoom).exp()
+        build = self.jitter * random.normal(1, count, 5)
         xy = (xy - pivot) * zoom + pivot + 0.05 * build[..., :2] * is_free
         factor = factor * torch.cat((zoom, zoom[..., 1:]), dim=-1) * build[..., 2:].exp()
 
@@ -71,9 +78,9 @@ class MoveStates:
 
 
 def cut_at_sides(states: Tensor) -> Tensor:
-    """Return the moments of the part of each Gaussian that is between x = -1 and 1.
+    """Return the moments of each Gaussian after truncating it to -1 <= x <= 1.
 
-    The score falls to 0 with the last quarter of that part.
+    The score falls to 0 once only about a quarter of the mass remains inside.
 
     Shapes:
         scored states (..., 6) -> (..., 6)
@@ -82,14 +89,15 @@ def cut_at_sides(states: Tensor) -> Tensor:
     depth = ((1 - x.abs()) / l11.abs().clamp(min=1e-4)).clamp(-3, 6)  # in standard deviations
     inside = (1 + torch.erf(depth / math.sqrt(2))) / 2
     pull = (-depth.square() / 2).exp() / math.sqrt(math.tau) / inside
-    narrowing, back = (1 - pull * (pull + depth)).sqrt(), x.sign() * pull
+    narrowing = (1 - pull * (pull + depth)).sqrt()
+    back = x.sign() * pull
     width = torch.maximum(l11 * narrowing, l11.clamp(max=MIN_WIDTH))
     score = score * (4 * (inside - 0.02)).clamp(0, 1)
     return torch.stack((x - back * l11, y - back * l21, width, l21 * narrowing, l22, score), dim=-1)
 
 
 def _confuse(random: ItemRandom, cut: Tensor, whole_score: Tensor) -> Tensor:
-    """Move the landmarks of a half hidden subject at random, and let some hidden ones be found."""
+    """Add noise to a truncated subject's landmarks, and mark some hidden ones as detected."""
     xy, factor, score = cut.split((2, 3, 1), dim=-1)
     length, count = xy.shape[1:3]
     hidden = 1 - score.sum(dim=2, keepdim=True) / (whole_score.sum(dim=2, keepdim=True) + 1e-6)

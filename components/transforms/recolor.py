@@ -1,4 +1,4 @@
-"""Give each colour of an image another one, so that a few subjects look like many."""
+"""Randomly remap the colours of an image, to diversify a dataset of few subjects."""
 
 import math
 from dataclasses import replace

@@ -49,7 +49,8 @@ class SecondView:
             sampling_grid = spline.grid(height, width, self.grid)
             return warp(images, sampling_grid, self.padding, self.align_corners)
 
-        if type(drawn) is Spline:  # of a user's own class, we do not know what decides its grid
+        # a user's spline class may depend on state that the cache key lacks
+        if type(drawn) is Spline:
             name = "warp", self.padding, self.grid, self.align_corners, drawn.kernel, drawn.canvas
             tensors = (drawn.control, drawn.weight, drawn.affine)
             rows = (tensor.expand(len(image), -1, -1) for tensor in tensors)

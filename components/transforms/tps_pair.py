@@ -18,7 +18,7 @@ from registry.roles import TRANSFORMS
 class TpsPair:
     """Warp driving (with all that belongs to it) and source, each with its own spline.
 
-    The flow between them follows both warps, unless these are chained; it is then dropped.
+    The flow between the two images is transformed by both warps, or dropped if ``chained``.
 
     Args:
         source_warp: sampler of the source's splines; None warps it like the driving image, so
