@@ -21,7 +21,7 @@ class TpsOffsets:
         offset_sd: standard deviation of the control points' offsets.
         rotation_sd: standard deviation of the angle, in degrees.
         scale_sd: standard deviation of the logarithm of the scale.
-        translation: maximum per axis; the image is 2 wide.
+        translation: maximum shift per axis, in normalized coordinates.
 
     Shapes:
         seeds (B,) -> Spline of B
