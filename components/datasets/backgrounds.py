@@ -22,23 +22,26 @@ from registry.type_aliases import Array
 if TYPE_CHECKING:
     from registry.data.loader import RunCache
 
-NEAR_GAP, NEAR_SHARE = 3, 0.25  # so that a model also learns to leave an image as it is
-PREVIEW_FILE, NUM_PREVIEWS = "backgrounds.png", 12
+# a share of the pairs has a small gap, to teach the identity mapping
+NEAR_GAP = 3
+NEAR_SHARE = 0.25
+PREVIEW_FILE = "backgrounds.png"
+NUM_PREVIEWS = 12
 
 
 @DATASETS.register_module("datasets/backgrounds")
 class Backgrounds(MapStyleDataset):
     """Each frame as target, another of its clip as source, and the scene without the subject.
 
-    A prepared clip with masks has the backgrounds of ``scene=True`` in ``datasets/frames``. In any
-    other, the camera must stand still. Unlike that option, this also removes a
-    subject that stays in one place, since it is found in pretrained features. A run stores the
-    backgrounds in its folder, and shows some in ``backgrounds.png``. Until a run has called
-    ``prepare``, as in ``check-data``, they are only the medians of the clips.
+    A prepared clip with masks gets the same backgrounds as with ``scene=True`` in
+    ``datasets/frames``. Any other clip needs a static camera. Unlike ``scene=True``, this dataset
+    also removes a subject that never moves, by detecting it in pretrained features. A run stores
+    the backgrounds in its folder, and shows some in ``backgrounds.png``. Before a run calls
+    ``prepare`` (as in ``check-data``), the backgrounds are the median frames of the clips.
 
     Args:
         frame_dataset: any dataset with `clip_ranges()`, `image(number)` and `size(number)`.
-        encoder: returns the features as its maps, such as ``encoders/pretrained``.
+        encoder: backbone whose maps are the features, such as ``encoders/pretrained``.
         max_gap: largest distance of source and target, in frames.
 
     Raises:
@@ -48,8 +51,11 @@ class Backgrounds(MapStyleDataset):
     def __init__(self, *, frame_dataset: ClipDataset, encoder: Encoder, max_gap: int = 20) -> None:
         if max_gap < 1:
             raise ValueError(f"datasets/backgrounds: max_gap={max_gap} must be 1 or more frames.")
-        self.frame_dataset, self.encoder, self.max_gap = frame_dataset, encoder.eval(), max_gap
-        self.clips, self.source_files = frame_dataset.clip_ranges(), frame_dataset.source_files
+        self.frame_dataset = frame_dataset
+        self.encoder = encoder.eval()
+        self.max_gap = max_gap
+        self.clips = frame_dataset.clip_ranges()
+        self.source_files = frame_dataset.source_files
         self._ends = np.cumsum([len(frames) for _, frames in self.clips])
         self._backgrounds: Array | None = None
 

@@ -70,7 +70,9 @@ class BBCPose(MapStyleDataset):
     ) -> None:
         check_choices("datasets/bbc_pose", split=(split, (*SPLIT_VIDEOS, "test")))
         check_choices("datasets/bbc_pose", crop=(crop, ("box", "square")))
-        self.root, self.image_size, self.crop = Path(root), image_size, crop
+        self.root = Path(root)
+        self.image_size = image_size
+        self.crop = crop
         self._is_training_split = split == "train"
         self.pair_range = pair_range if split == "train" else None
         self._joints_file = self.root / f"code/{'results' if split == 'test' else 'bbcpose'}.mat"
@@ -128,7 +130,7 @@ class BBCPose(MapStyleDataset):
 
     @property
     def source_files(self) -> list[Path]:
-        """A sample of its frames, and the file of their joints."""
+        """A sample of the frame files, and the annotation file."""
         return [*sample_files(self._path, len(self)), self._joints_file]
 
     def __len__(self) -> int:
@@ -181,7 +183,8 @@ class BBCPose(MapStyleDataset):
         assert self.pair_range is not None
         low, high = self.pair_range
         start, count = self._spans[int(self._videos[index])]
-        position, remaining = index - start, start + count - index
+        position = index - start
+        remaining = start + count - index
         if remaining > low:
             return index + int(rng.integers(low, min(high, remaining)))
         return index - min(position, int(rng.integers(low, high)))

@@ -33,7 +33,7 @@ class CelebA(MapStyleDataset):
             of MAFL's training set; "mafl_train" is the rest of MAFL's training set, for fitting
             regressors; "mafl_val" is that last tenth, for tuning; "mafl_test" is MAFL's test set.
         image_size: side of the square images.
-        face_box: (left, top, width, height) in a file of 178 x 218 pixels, in place of that centre.
+        face_box: (left, top, width, height) in the 178 x 218 pixel image; replaces the centre crop.
 
     Raises:
         FileNotFoundError: part of the data is missing; the message says where to get it.
@@ -60,7 +60,9 @@ class CelebA(MapStyleDataset):
     ) -> None:
         check_choices("datasets/celeba", split=(split, SPLITS))
         self._is_training_split = split == "train"
-        self.root, self.split, self.image_size = Path(root), split, image_size
+        self.root = Path(root)
+        self.split = split
+        self.image_size = image_size
         check_crop(face_box, ALIGNED_SIZE, "datasets/celeba: face_box")
         self._face_box = face_box
         folders = sorted(f for f in self.root.glob("Img/img_align_celeba*") if f.is_dir())
@@ -127,7 +129,7 @@ class CelebA(MapStyleDataset):
 
     @property
     def source_files(self) -> list[Path]:
-        """A sample of its images, and the lists of its split and of the landmarks."""
+        """A sample of the image files, and the split and landmark lists."""
         return [*sample_files(self._path, len(self)), *self._list_files]
 
     def __len__(self) -> int:

@@ -21,18 +21,20 @@ class Clips(MapStyleDataset):
             `image(number)` and `size(number)` (width and height in original pixels), such as
             datasets/puppets or datasets/frames.
         length: frames per window.
-        classes: words of which each clip's name contains one, such as actions. The number of that
-            word is the entry ``label`` of ``Batch.extra``.
+        classes: class names, such as actions. Each clip's name must contain exactly one, whose
+            index becomes the entry ``label`` of ``Batch.extra``.
 
     Raises:
-        ValueError: no clip is long enough, or the name of one has none or several of the classes.
+        ValueError: no clip is long enough, or a clip's name contains none or several of the
+            classes.
     """
 
     def __init__(
         self, *, frame_dataset: ClipDataset, length: int, classes: Sequence[str] = ()
     ) -> None:
         clips = frame_dataset.clip_ranges()
-        self.frame_dataset, self.length = frame_dataset, length
+        self.frame_dataset = frame_dataset
+        self.length = length
         self.clips = [(name, frames) for name, frames in clips if len(frames) >= length]
         self.skipped_clips = [name for name, frames in clips if len(frames) < length]
         if not self.clips:
@@ -47,7 +49,7 @@ class Clips(MapStyleDataset):
         return len(self.clips)
 
     def window_extra(self, index: int, start: int) -> dict[str, Any]:
-        """Return a clip's ``label``, and the further entries of the item of its frame ``start``."""
+        """Return the ``label`` of clip ``index``, and the extra entries of its frame ``start``."""
         extra: dict[str, Any] = {"label": np.int64(self._labels[index])} if self._labels else {}
         frame = self.clips[index][1][start]
         return read_extra(self.frame_dataset, frame, self.clips[-1][1][-1]) | extra

@@ -60,7 +60,8 @@ class DeepFashion(MapStyleDataset):
                 "Benchmark from mmlab.ie.cuhk.edu.hk/projects/DeepFashion.html and set root= to it."
             )
         self._is_training_split = split == "train"
-        self.split, self.image_size = split, image_size
+        self.split = split
+        self.image_size = image_size
         # only the benchmark's own folder: others beside it may hold the same images enlarged
         image_dir = Path(root, "Img/img")
         self._folder = image_dir if image_dir.is_dir() else Path(root)
@@ -91,7 +92,7 @@ class DeepFashion(MapStyleDataset):
 
     @property
     def source_files(self) -> list[Path]:
-        """A sample of its images."""
+        """A sample of the image files."""
         return sample_files(self.files.__getitem__, len(self))
 
     def __len__(self) -> int:

@@ -29,10 +29,12 @@ NAME = "datasets/figures"
 FIGURE_SIZES = {"crop": (0.6, 0.88), "frame": (0.2, 0.8), "studio": (0.6, 0.88)}  # in image sides
 CACHED_CLIPS = 4  # each holds the surfaces of its figures, of some megabytes
 MAX_FIGURES = 32
-ROWS, COLUMNS, SIDE = 3, 4, 160  # a pose has two views, each of SIDE x SIDE pixels
+ROWS = 3
+COLUMNS = 4
+SIDE = 160  # a pose has two views, each of SIDE x SIDE pixels
 COLOURS = {LEFT: (0, 114, 178), RIGHT: (230, 120, 0), "": (70, 70, 70)}
 TITLE = "Each pose from the front and from its right. Its left side is blue, and its right orange."
-# The rows give the image's x and y, and the nearness to the viewer.
+# The rows give the image's x and y, and the depth towards the viewer.
 VIEWS = np.array([[(1, 0, 0), (0, -1, 0), (0, 0, 1)], [(0, 0, 1), (0, -1, 0), (-1, 0, 0)]])
 
 
@@ -45,7 +47,8 @@ class Figures(GeneratedClips):
     smoothly from one pose to another. By default, every item is a clip of one frame.
 
     A sample's keypoints and mask are those of the first figure; `render` gives all figures. A
-    keypoint is not visible if it is outside the image, or behind a limb, a figure or a thing.
+    keypoint is not visible if it is outside the image, or occluded by a limb, a figure or an
+    object.
 
     Shapes: images (H, H, 3) uint8, masks (H, H), keypoints (K, 2), visible (K,).
     Range: visible keypoints in [-1, 1].
@@ -59,29 +62,30 @@ class Figures(GeneratedClips):
         skeleton: "person", who has the 14 keypoints of Leeds Sports Pose; "varied_person", who also
             has fingers, jackets and long hair; "horse", with 16; or a YAML file with the joints,
             limbs and coverings of another species.
-        keypoints: the skeleton's joints that are labelled, in this order; None for its own choice.
+        keypoints: names of the joints to label, in this order; None for the skeleton's default.
         poses: a BVH, .npz or .npy file of 3D poses, or a folder of them; None to draw poses from
             the skeleton's joint limits.
-        up_axis: the axis that points up in these files: "y", "z", "x", or one with a minus. With
-            None, arrays have y up, and the joints of each BVH file tell its axis.
-        joint_names: for joints of the skeleton, their names in these files, or their columns in an
-            array, as ``{"left_knee": "Knie_L"}`` or ``["left_knee:Knie_L"]``. A left name also
-            gives the right one.
-        backgrounds: images whose enlarged parts are put behind the figures; None for drawn ones.
+        up_axis: the up axis of the `poses` files: "y", "z" or "x", optionally with a minus sign.
+            With None, arrays have y up, and the axis of each BVH file is inferred from its joints.
+        joint_names: maps the skeleton's joints to their names in the `poses` files, or to their
+            columns in an array, as ``{"left_knee": "Knie_L"}`` or ``["left_knee:Knie_L"]``. A right
+            joint's name is derived from the left one.
+        backgrounds: dataset of images, whose enlarged crops are put behind the figures; None for
+            generated backgrounds.
         view: "crop" is centred on the first figure; in "frame", figures are anywhere. "studio"
             is a crop from a level camera near `azimuth`, and no object hides the figure.
-        figure_size: range of the extent of the first figure's keypoints, in sides of the image;
-            None for (0.6, 0.88) in crops and (0.2, 0.8) in frames.
-        figures: the least and the most figures in a scene.
-        azimuth: from where a figure is most often seen, in degrees; 0 is its front, 90 its side.
-        lying: the share of the figures that lie on the floor, from 0 to 1.
+        figure_size: range of the extent of the first figure's keypoints, as a fraction of the image
+            side; None for (0.6, 0.88) in crops and (0.2, 0.8) in frames.
+        figures: (min, max) number of figures in a scene.
+        azimuth: most frequent viewing angle, in degrees; 0 is the figure's front, 90 its side.
+        lying: fraction of the figures that lie on the floor, from 0 to 1.
         label_hidden: a sample marks all keypoints within the image as visible, so that a model
             learns to infer the hidden ones.
         seed: seed of all random choices.
         limits: (joint, limits) pairs that replace the joint limits of the skeleton's file.
         framed: the joints that a crop is centred on and `figure_size` measures; by default, the
             keypoints.
-        plain: the share of the scenes whose backdrop is a plain wall, from 0 to 1.
+        plain: fraction of the scenes whose backdrop is a plain wall, from 0 to 1.
     """
 
     _name = NAME
@@ -124,7 +128,8 @@ class Figures(GeneratedClips):
         files = [] if poses is None else list_pose_files(poses)
         by_file = read_pose_files(files, species, up_axis, joint_names) if files else []
         recorded = np.concatenate(by_file) if files else None
-        self._pose_files, self._pose_counts = files, [len(each) for each in by_file]
+        self._pose_files = files
+        self._pose_counts = [len(each) for each in by_file]
         if keypoints is not None:
             for name in keypoints or [""]:
                 check_choices(NAME, keypoints=(name, species.names))
@@ -146,9 +151,11 @@ class Figures(GeneratedClips):
             tuple(map(species.names.index, framed)),
             plain,
         )
-        self.backgrounds, self.label_hidden = backgrounds, label_hidden
+        self.backgrounds = backgrounds
+        self.label_hidden = label_hidden
         self.keypoint_names = species.keypoint_names
-        self.edges, self.flip_pairs = species.edges, species.flip_pairs
+        self.edges = species.edges
+        self.flip_pairs = species.flip_pairs
         self.source_files = [*files, *([] if skeleton in SHIPPED else [Path(skeleton)])]
         self.source_files += () if backgrounds is None else backgrounds.source_files
         self.generated = not self.source_files
@@ -177,9 +184,9 @@ class Figures(GeneratedClips):
         return self._setting.skeleton.names
 
     def write_preview(self, folder: Path) -> str:
-        """Draw twelve of `poses` into ``poses.png``, and return a line that says so, or nothing.
+        """Draw twelve of `poses` into ``poses.png``; return a message, or "" without `poses`.
 
-        A run calls this with its folder, before it computes anything.
+        A run calls this method with its folder, before it computes anything.
         """
         if (recorded := self._setting.recorded) is None or not self._pose_files:
             return ""
@@ -215,14 +222,15 @@ def draw_pose_sheet(skeleton: Skeleton, files: Sequence[Path], poses: Sequence[A
 
     Args:
         skeleton: the species.
-        files: whose names are written above their poses.
-        poses: of each file, rotation vectors (N, J, 3); NaN for a joint that stays at rest.
+        files: the pose files, whose names are written above their poses.
+        poses: rotation vectors (N, J, 3) for each file; NaN for a joint that stays at rest.
     """
-    # Each file gets the same room, so that a short one which was misread shows too.
+    # Each file gets the same number of cells, so that a short, misread file is visible too.
     places = (np.arange(ROWS * COLUMNS) + 0.5) * len(files) / (ROWS * COLUMNS)
     cells = []
     for place in places:
-        file, own = files[int(place)], poses[int(place)]
+        file = files[int(place)]
+        own = poses[int(place)]
         pose = np.nan_to_num(own[int(place % 1 * len(own))])
         joints, _ = forward_kinematics(skeleton, skeleton.rest, pose)
         views = np.hstack([_draw_view(skeleton, joints @ view.T) for view in VIEWS])

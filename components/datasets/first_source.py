@@ -15,8 +15,8 @@ from registry.roles import DATASETS
 class FirstSource(MapStyleDataset):
     """The frames of a wrapped dataset, each with the first frame of its clip as source.
 
-    The wrapped dataset still reads the source that is replaced; for datasets/frames, use its
-    pair="first" instead.
+    The wrapped dataset still loads its own source, which is then discarded. For datasets/frames,
+    use pair="first" instead.
 
     Args:
         frame_dataset: any dataset with `clip_ranges()`, whose clip names begin its sample names,
@@ -28,7 +28,8 @@ class FirstSource(MapStyleDataset):
     def __init__(self, *, frame_dataset: ClipDataset) -> None:
         self.frame_dataset = frame_dataset
         self.keypoint_names = frame_dataset.keypoint_names
-        self.edges, self.flip_pairs = frame_dataset.edges, frame_dataset.flip_pairs
+        self.edges = frame_dataset.edges
+        self.flip_pairs = frame_dataset.flip_pairs
         self.random_target = frame_dataset.random_target
         self._first_frames = {name: frames.start for name, frames in frame_dataset.clip_ranges()}
 

@@ -26,7 +26,8 @@ from registry.roles import DATASETS
 from registry.runtime.progress import track_progress
 from registry.signatures import call_optional
 
-MAX_KEPT_BYTES = 2**26  # of estimated flow, which a short run would otherwise compute many times
+# size of the cache of estimated flow, which a short run would otherwise compute many times
+MAX_KEPT_BYTES = 2**26
 FLOW_BYTES_PER_PIXEL = 8
 
 
@@ -41,21 +42,21 @@ class FlowPairs(MapStyleDataset):
         frame_dataset: any dataset with `clip_ranges()`, `image(number)` and `size(number)`, such
             as datasets/frames; exact flow also needs `flow(number, other)`, as in datasets/puppets.
         gaps: distances of source and target in frames; each item draws one that fits its clip.
-        flow: "exact" reads it from `frame_dataset`; "dis" estimates it on demand (dense inverse
-            search, about 1 ms for 64 x 64 pixels, 9 ms for 256 x 256); a folder is read as
-            filled by `keypoint-zoo prepare flow`. A part such as motions/dis_flow also estimates it
-            on demand; that one resolves finer motion than "dis".
+        flow: "exact" reads the flow from `frame_dataset`. "dis" estimates it on demand (dense
+            inverse search, about 1 ms for 64 x 64 pixels, 9 ms for 256 x 256). A folder holds flow
+            precomputed by `keypoint-zoo prepare flow`. A part such as motions/dis_flow also
+            estimates it on demand; motions/dis_flow resolves finer motion than "dis".
         stride: side in pixels of the squares over which flow is averaged.
-        moving_share: use only this share of each clip's frames as targets, those that differ most
-            from their source. Landmarks learn little from a subject at rest.
-        id_sampling: one item per identity, so that people with much footage do not dominate; one
-            of its clips is drawn, and then a target. A clip that `frame_dataset.identities()` gives
-            no identity is one of its own.
+        moving_share: fraction of each clip's frames to use as targets, chosen by the largest
+            difference from their source. Landmarks learn little from a subject at rest.
+        id_sampling: one item per identity, so that people with much footage do not dominate. Each
+            item draws one of the identity's clips, and then a target. A clip without an identity in
+            `frame_dataset.identities()` counts as its own identity.
 
     Raises:
         FileNotFoundError: the folder lacks the flow of some or all clips.
-        ValueError: the folder's flow is of other frames, no clip is long enough, or the arguments
-            do not fit the images.
+        ValueError: the folder's flow belongs to other frames, no clip is long enough, or the
+            arguments do not fit the images.
     """
 
     _targets: list[tuple[int, int]] | None = None  # clip and frame of each item; None for all
@@ -71,7 +72,9 @@ class FlowPairs(MapStyleDataset):
         moving_share: float = 1.0,
         id_sampling: bool = False,
     ) -> None:
-        self.frame_dataset, self.gaps, self.stride = frame_dataset, tuple(gaps), stride
+        self.frame_dataset = frame_dataset
+        self.gaps = tuple(gaps)
+        self.stride = stride
         check_minima("datasets/flow_pairs", gaps=(min(gaps, default=0), 1))
         if not 0 < moving_share <= 1:
             raise ValueError(
@@ -82,7 +85,8 @@ class FlowPairs(MapStyleDataset):
                 f"datasets/flow_pairs: {type(frame_dataset).__name__} does not know its exact "
                 "flow. Set flow='dis', or flow= to a folder filled by keypoint-zoo prepare flow."
             )
-        clips, min_frames = frame_dataset.clip_ranges(), 2 * min(gaps)
+        clips = frame_dataset.clip_ranges()
+        min_frames = 2 * min(gaps)
         self.clips = [(name, frames) for name, frames in clips if len(frames) >= min_frames]
         self.skipped_clips = [name for name, frames in clips if len(frames) < min_frames]
         if not self.clips:
@@ -105,7 +109,8 @@ class FlowPairs(MapStyleDataset):
         if isinstance(flow, (str, Path)) and flow not in ("exact", "dis"):
             self._cache = FlowCache(Path(flow), self.description)
         self.keypoint_names = frame_dataset.keypoint_names
-        self.edges, self.flip_pairs = frame_dataset.edges, frame_dataset.flip_pairs
+        self.edges = frame_dataset.edges
+        self.flip_pairs = frame_dataset.flip_pairs
         # keypoints are looked up by item index, which only works if item i is frame i
         ranges = [range(0), *(frames for _, frames in clips)]
         in_order = all(a.stop == b.start for a, b in pairwise(ranges))
@@ -133,7 +138,7 @@ class FlowPairs(MapStyleDataset):
         return list(groups.values())
 
     def _draw_target(self, index: int, rng: np.random.Generator) -> tuple[int, int]:
-        """Return the clip of an item's target, and its position there."""
+        """Return the clip of an item's target, and the target's position in that clip."""
         if self._identity_clips is not None:
             clip = int(rng.choice(self._identity_clips[index]))
             index = int(rng.integers(self._ends[clip - 1] if clip else 0, self._ends[clip]))
@@ -171,7 +176,7 @@ class FlowPairs(MapStyleDataset):
     def _compute_flow(self, target: NDArray[Any], source: NDArray[Any]) -> NDArray[np.float32]:
         if not callable(self._flow):
             return dis_flow(target, source)
-        # lazy: this imports torch, which DIS does without
+        # lazy: this imports torch, which DIS does not need
         from components.data.motion.precompute_flow import estimate_flows
 
         return next(estimate_flows(self._flow, "cpu", [(target, source)]))

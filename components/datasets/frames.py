@@ -33,10 +33,10 @@ MAX_CACHED_BACKGROUNDS = 512  # one per clip
 class Frames(MapStyleDataset):
     """Pairs of frames of one clip, or single images.
 
-    `root` is a set made by `keypoint-zoo prepare`, a video, or a folder in which every folder that
-    holds images is a clip and every video is a clip. Frames of files are resized once and kept in
-    memory if all of them fit into `cache_mb`: videos when the dataset is built (only
-    then is their length known), images at first use. Damaged files are named and left out.
+    `root` is a set made by `keypoint-zoo prepare`, a video, or a folder. In a folder, every video
+    and every subfolder of images is a clip. Frames from files are resized once and cached in memory
+    if all of them fit into `cache_mb`. Videos are cached when the dataset is built (only then is
+    their length known), and images at first use. Damaged files are reported and skipped.
 
     Args:
         root: prepared set, folder or video file.
@@ -62,9 +62,9 @@ class Frames(MapStyleDataset):
         annotations: a label file of any format; its paths may have more or fewer parent folders
             than those below `root`; frames of a video are named `video/000012`, those of a
             prepared set `<clip>/<frame>`.
-        fit: "stretch", "pad" or "crop" to that size; `components/data/media/resize.py` maps
-            points back. This and the following arguments up to `flip_pairs` apply to files; a
-            prepared set fixes them when it is made.
+        fit: how to resize to `image_size`: "stretch", "pad" or "crop";
+            `components/data/media/resize.py` maps points back. The arguments from `fit` to
+            `flip_pairs` apply to files only; a prepared set fixes them when it is made.
         crop: (left, top, width, height) in original pixels, inside the image, cut out of every
             frame first.
         clip_columns: columns of a CSV `annotations` that identify the clip of an image, such as
@@ -73,16 +73,16 @@ class Frames(MapStyleDataset):
         flip_pairs: (left, right) keypoints, by name or position.
         cache_mb: memory for resized frames; if they do not fit, they are decoded at every access.
             A prepared set takes at most 256.
-        scene: also return the background of each frame. It follows the camera if the set has masks
-            from a finder other than ``motion``. Otherwise it is the median of the clip: the camera
-            must then be static, but the crop may follow the subject.
+        scene: also return the background of each frame. The background follows the camera if the
+            set has masks from a finder other than ``motion``. Otherwise it is the median of the
+            clip: the camera must then be static, but the crop may follow the subject.
 
     Attributes:
-        random_target: the target depends on the generator, not only on the index.
+        random_target: whether the target depends on the random generator, not only on the index.
 
     Raises:
         FileNotFoundError: the root does not exist or is empty.
-        OSError: no clip is left without the damaged files; the message names one.
+        OSError: every clip has damaged files and none is left; the message names one file.
         ValueError: no clip passes the filters or has two frames, annotations match no frame, or
             arguments exclude each other.
 
@@ -125,7 +125,8 @@ class Frames(MapStyleDataset):
         for name, numbers in (("fold", fold), ("exclude_fold", exclude_fold)):
             if numbers and not 0 <= numbers[0] < numbers[1]:
                 raise ValueError(f"datasets/frames: {name}={numbers} must be (k, n), 0 <= k < n.")
-        self.image_size, self.pair = image_size, pair
+        self.image_size = image_size
+        self.pair = pair
         self._annotations = annotations
         self._backgrounds: OrderedDict[int, tuple[Background, Array]] | None = (
             OrderedDict() if scene else None
@@ -186,7 +187,8 @@ class Frames(MapStyleDataset):
         self.keypoint_names = self._clips.keypoint_names
         self.crop_scale: float | None = getattr(self._clips, "crop_scale", None)
         self.shows_subjects = getattr(self._clips, "shows_subjects", True)
-        self.edges, self.flip_pairs = self._clips.edges, self._clips.flip_pairs
+        self.edges = self._clips.edges
+        self.flip_pairs = self._clips.flip_pairs
 
         lengths = self._clips.lengths
         self._ends = np.cumsum(lengths)
@@ -223,9 +225,10 @@ class Frames(MapStyleDataset):
 
     @staticmethod
     def is_seen_from_above(root: str) -> bool:
-        """Return whether ``root`` is a prepared set of clips whose masks point in all directions.
+        """Return whether ``root`` is a prepared set of clips with masks in all orientations.
 
-        Photographs never count: those of upright birds, say, have every direction too.
+        Sets of photographs return False, since masks of upright birds, say, also have all
+        orientations.
         """
         try:
             if not is_prepared(root):
@@ -248,17 +251,18 @@ class Frames(MapStyleDataset):
 
     @property
     def source_files(self) -> list[Path]:
-        """The files of its images, videos or prepared set, and that of its annotations."""
-        clips, labels = self._clips, [Path(self._annotations)] if self._annotations else []
+        """The image, video or prepared-set files, and the annotation file."""
+        clips = self._clips
+        labels = [Path(self._annotations)] if self._annotations else []
         images = [clips.root / STORE_FILE] if isinstance(clips, FrameStore) else clips.list_files()
         return [*images, *filter(Path.is_file, labels)]
 
     def describe_framing(self) -> Framing:
-        """Return how its frames are made from the files, which a trained model records."""
+        """Return how frames are cropped and resized, which a trained model records."""
         return self._clips.describe_framing()
 
     def frame_source(self) -> FrameStore | FileFrames:
-        """Return what reads its clips, and knows their files and crops."""
+        """Return the reader of the clips, which also knows their files and crops."""
         return self._clips
 
     def __len__(self) -> int:
@@ -297,7 +301,7 @@ class Frames(MapStyleDataset):
         return self._clips.subject_mask(*self._locate_frame(index))
 
     def findings(self) -> list[dict[str, Any]]:
-        """Return what a subject finder has said of each clip; nothing if there was none."""
+        """Return the subject finder's record of each clip; empty if no finder was used."""
         if not isinstance(self._clips, FrameStore) or self.crop_scale is None:
             return []
         return [self._clips.finding(clip) for clip in range(len(self._ends))]
@@ -329,9 +333,10 @@ class Frames(MapStyleDataset):
         return self._read_pair(*self._draw_pair(index, rng))
 
     def sample_with_masks(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
-        """Return `sample`, and the masks of a prepared set if it has any to learn from.
+        """Return `sample`, plus the training masks of a prepared set, if it has any.
 
-        With ``scene``, a frame in which the finder has lost the subject gives way to the nearest.
+        With ``scene``, a frame in which the finder lost the subject is replaced by the nearest
+        frame with a mask.
 
         Shapes: finder_mask, source_finder_mask (H, W) int8, 1 on the subject; -1 without a mask.
         """
@@ -353,7 +358,7 @@ class Frames(MapStyleDataset):
         return masks if masks.clips else None
 
     def nearest_masked_frame(self, index: int) -> int:
-        """Return the nearest frame of the same clip with a mask to learn from, or else this one."""
+        """Return the clip's nearest frame with a training mask, or ``index`` if there is none."""
         clip, t = self._locate_frame(index)
         return index - t + self._nearest_masked(clip, t)
 
@@ -364,7 +369,7 @@ class Frames(MapStyleDataset):
         return self._training_masks.nearest_masked(clip, t, used)
 
     def _draw_pair(self, index: int, rng: np.random.Generator) -> tuple[int, int, int]:
-        """Return an item's clip, and the positions of its target and its source in that."""
+        """Return an item's clip, and the positions of its target and source in the clip."""
         if self.pair == "random":
             clip = int(rng.choice(self._identity_groups[index])) if self._identity_groups else index
             source_t, t = np.sort(rng.integers(self._clips.lengths[clip], size=2)).tolist()
@@ -397,7 +402,7 @@ class Frames(MapStyleDataset):
     def masked_background(self, index: int) -> tuple[Array, Array] | None:
         """Return a frame's mask as in `sample_with_masks`, and its background (H, W, 3) uint8.
 
-        It is None unless its clip has masks to learn from.
+        Returns None if the frame's clip has no training masks.
         """
         clip, t = self._locate_frame(index)
         if self._training_masks is None or clip not in self._training_masks.clips:

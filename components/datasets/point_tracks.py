@@ -1,4 +1,4 @@
-"""Keyframes of clips, with points that are chosen and followed without labels."""
+"""Keyframes of clips, with points that are selected and tracked without labels."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ PLACEHOLDER = (0, 0, 1)  # x, y and confidence in the trial step, which precedes
 
 @DATASETS.register_module("datasets/point_tracks")
 class PointTracks(MapStyleDataset):
-    """Keyframes whose ``keypoints`` lie where the body bends, and keep to their parts in time.
+    """Keyframes whose pseudo-label ``keypoints`` lie on the joints, and are tracked over time.
 
-    Before the first step, points are chosen on the thin and the moving parts of the subject. They
-    are followed by their features and by the optical flow, as ``keypoint-zoo fit`` follows one
-    labelled frame. Between clips, across cuts and in photographs, only their features count. Any
-    method can learn from them with ``losses/annotated``. No label is read.
+    Before the first step, points are selected on the thin and the moving parts of the subject. They
+    are tracked by their features and by optical flow, as ``keypoint-zoo fit`` propagates one
+    labelled frame. Between clips, across cuts and in photographs, only features are matched. Any
+    method can learn from these points with ``losses/annotated``. No label is read.
 
     The subject is a prepared set's mask, or else the encoder's foreground. The tracks are kept in
     the run's folder. They take about 2 MB of memory for each keyframe while they are computed.
@@ -42,14 +42,16 @@ class PointTracks(MapStyleDataset):
         encoder: gives features and a foreground, as ``encoders/feature_head``. It is fitted to the
             images, but not trained.
         num_landmarks: K.
-        max_frames: the most keyframes. Up to three frames are skipped between two of them. If that
-            leaves too many, short spans are taken from all over the clips. ``data.train_size``
-            limits only the keyframes that are learned, and not those that are followed.
-        dense_frames: frames are skipped as soon as there are more than these, since neighbouring
-            ones teach little more than one does; by default ``max_frames``.
+        max_frames: maximum number of keyframes. Up to three frames are skipped between two
+            keyframes. If too many remain, short spans are sampled across the clips.
+            ``data.train_size`` limits only the keyframes used for training, not those that are
+            tracked.
+        dense_frames: number of frames above which frames are skipped, since neighbouring frames are
+            largely redundant; by default ``max_frames``.
 
     Attributes:
-        pseudo_labelled: tells the loader that its keypoints are no annotations to be withheld.
+        pseudo_labelled: tells the loader that the keypoints are not annotations, and need not be
+            withheld from training.
         skeleton: K - 1 pairs of points that keep their distance; empty before ``prepare``.
 
     Raises:
@@ -123,7 +125,7 @@ class PointTracks(MapStyleDataset):
         }
 
     def prepare(self, cache: RunCache) -> None:
-        """Find the tracks and the skeleton, or read those that the run has found.
+        """Compute the tracks and the skeleton, or load them from the run's folder.
 
         Raises:
             ConfigError: the images show no subject.

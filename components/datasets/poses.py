@@ -40,7 +40,8 @@ from registry.image_size import ImageSize, aspect_of
 from registry.roles import DATASETS
 from registry.type_aliases import Array
 
-BOX_HEIGHT, BOX_SHIFT = (0.6, 0.9), 0.1
+BOX_HEIGHT = (0.6, 0.9)
+BOX_SHIFT = 0.1
 
 
 @DATASETS.register_module("datasets/poses")
@@ -49,8 +50,8 @@ class Poses(MapStyleDataset):
 
     Args:
         source: set made by `keypoint-zoo prepare`; or an annotation file: COCO, a table, .pts (also
-            a folder of them), DeepLabCut, SLEAP, imglab, OpenPose, or landmarks as JSON or .npy.
-            Several make one prior: give a list, their folder, or a pattern such as "poses/*.csv".
+            a folder of them), DeepLabCut, SLEAP, imglab, OpenPose, or landmarks as JSON or .npy. To
+            combine several files, give a list, their folder, or a pattern such as "poses/*.csv".
         split: use this split of a prepared set, such as "prior".
         exclude: leave out the poses of these frames, as their file names them ("walk/12"), or of
             all frames in these folders or videos ("walk").
@@ -60,12 +61,13 @@ class Poses(MapStyleDataset):
         edges: limbs, as pairs of names or positions among the keypoints kept; those of a COCO file
             if neither `edges` nor `select` is given.
         flip_pairs: (left, right) keypoints, also by name or position.
-        facing_camera: exchange the keypoints of `flip_pairs` in each pose that is seen from behind.
-            A skeleton image does not show left and right, so a regressor that learned both views
-            would put both keypoints of a pair in their middle.
+        facing_camera: swap the keypoints of `flip_pairs` in each pose that is seen from behind. A
+            skeleton image does not distinguish left from right, so a regressor trained on both
+            views would predict the midpoint of each pair.
         fit: "image" keeps each pose where it is in its image; "box" gives it a random size and
-            position, as a prior for images of another dataset. None is "image", except that it
-            refuses the arguments of a box, which "image" overrules in a config that inherits them.
+            position, as a prior for images of another dataset. None acts like "image", but raises
+            an error if box arguments are set; "image" ignores them, as a config that inherits them
+            needs.
         size: (width, height) of the images, for files that do not contain it.
         box_height: smallest and largest height of the box of a pose, as a fraction of the image
             height; a wide pose is scaled down to fit.
@@ -77,25 +79,26 @@ class Poses(MapStyleDataset):
         seed: seed of sizes and positions.
         image_size: (height, width) of the model's images, in which fit="box" keeps the proportions
             of a pose. By default it is the config's variable, or else a square.
-        skeleton: where the limbs come from if `edges` is empty: a JSON list of pairs of names, as
-            `keypoint-zoo annotate` writes it; or "auto" for those of the source, which are guessed
-            from the poses if it has none. Empty `flip_pairs` then follow from the names.
+        skeleton: source of the limbs if `edges` is empty: a JSON list of pairs of names, as
+            `keypoint-zoo annotate` writes it; or "auto" for the limbs of `source`, which are
+            inferred from the poses if it has none. Empty `flip_pairs` are then derived from the
+            names.
         mirror: also use the mirror image of each pose, if there are `flip_pairs` and the mean pose
-            is about symmetric. That of animals that all face one way is not. Each keypoint of one
-            side needs its partner.
+            is roughly symmetric (which excludes animals that all face one way). Every left or right
+            keypoint must have its counterpart.
         units: "pixels"; "fractions", "percent" or "normalized", which span an image from 0 to 1, 0
-            to 100 or -1 to 1; or "world" for any others, which implies fit="box". "auto" tells
-            pixels, fractions and the world apart in each file.
+            to 100 or -1 to 1; or "world" for any others, which implies fit="box". "auto" chooses
+            between "pixels", "fractions" and "world" for each file.
         y_up: y grows upwards in the source.
         min_score: leave out the poses in which a keypoint has a lower score or visibility.
-        reframe: a run pads and crops the poses as it does the frames of `data.train`.
-        keypoint_order: the model that has numbered the keypoints, which gives them names and limbs:
-            "mediapipe", or OpenPose's "body_25", "body_25b", "coco_18" or "mpi". "auto" recognizes
-            it where the file allows that, and "numbers" leaves them as they are.
+        reframe: in a run, pad and crop the poses in the same way as the frames of `data.train`.
+        keypoint_order: the numbering convention of the keypoints, which gives them names and limbs:
+            "mediapipe", or OpenPose's "body_25", "body_25b", "coco_18" or "mpi". "auto" detects the
+            convention where the file allows, and "numbers" keeps the keypoints numbered.
 
     Attributes:
         is_mirrored: whether the mirror images have been added.
-        dropped: the number of poses that are left out as incomplete or unsure.
+        dropped: the number of poses that are left out as incomplete or below `min_score`.
 
     Raises:
         FileNotFoundError: the source does not exist.
@@ -177,7 +180,8 @@ class Poses(MapStyleDataset):
             self.flip_pairs,
         )
         self.dropped = int((~is_used).sum())
-        xy, pose_units = xy[is_used][:, selected], pose_units[is_used]
+        xy = xy[is_used][:, selected]
+        pose_units = pose_units[is_used]
 
         limbs = edges or (() if select else labels.edges)
         if skeleton is not None and not edges:
@@ -194,7 +198,7 @@ class Poses(MapStyleDataset):
 
         sizes = labels.sizes[labels.frame_ids[is_used]]
         if size is not None:
-            # If only some of several files state a size, it is meant for the others.
+            # If only some of several files state a size, `size` applies to the remaining files.
             fills_gaps = max(len(sources), len(self.source_files)) > 1 and not labels.sizes.all()
             sizes = np.where(fills_gaps & (sizes > 0), sizes, size)
         box = None
@@ -239,18 +243,19 @@ class Poses(MapStyleDataset):
         mentioned: set[str | int],
         remarks: list[str],
     ) -> tuple[Labels, Array, dict[str, str]]:
-        """Return the poses of all files, the units (N,) of each, and the names of kept numbers."""
+        """Return all files' poses, their units (N,), and body-part names of numbered keypoints."""
         files = find_pose_files(sources, remarks)
         tables = list(read_pose_files(files, lambda file: self._read(file, split), remarks))
         if exclude:
             tables = [(file, _drop_frames(labels, exclude)) for file, labels in tables]
         self.source_files = [file for file in files if file.is_file()]
         self._has_crops = all(is_prepared(f) and not FrameStore(f).has_whole_frames for f in files)
-        parts, pose_units = {}, []
+        parts = {}
+        pose_units = []
         meanings: dict[str, str] = {}
         is_no_body = order == "auto" and has_other_shape([labels for _, labels in tables])
         for file, labels in tables:
-            if is_no_body:  # then its format is no sign of MediaPipe
+            if is_no_body:  # the poses are not human bodies, so the format does not imply MediaPipe
                 labels = replace(labels, format="")
             own_units = units
             if units == "auto":
@@ -279,17 +284,18 @@ class Poses(MapStyleDataset):
         return labels
 
     def _use_placement(self, placement: Placement) -> None:
-        self._placement, self._poses = placement, placement.poses
+        self._placement = placement
+        self._poses = placement.poses
         if self.is_mirrored:
             self._poses = np.concatenate((self._poses, mirror_poses(self._poses, self.flip_pairs)))
 
     def match_frames(self, frames: object, learned_by: str = "") -> None:
-        """Pad and crop the poses as a ``datasets/frames`` does its images; others are ignored.
+        """Pad and crop the poses like the images of ``frames``, if it is a ``datasets/frames``.
 
         Args:
             frames: the dataset that a run trains on.
-            learned_by: an init config that has learned the poses as they are. They then stay so,
-                and `list_remarks` warns if they do not match.
+            learned_by: an init config that was trained on the unchanged poses. If given, the poses
+                stay unchanged, and `list_remarks` warns if they do not match the frames.
         """
         if not self._reframes or type(frames) is not Frames:
             return
@@ -330,7 +336,8 @@ class Poses(MapStyleDataset):
 
 
 def _drop_frames(labels: Labels, names: tuple[str, ...]) -> Labels:
-    dropped, frames = set(names), enumerate(labels.files)
+    dropped = set(names)
+    frames = enumerate(labels.files)
     return labels.select([row for row, f in frames if dropped.isdisjoint((f, clip_name(f)))])
 
 
@@ -338,7 +345,9 @@ def _add_midpoints(
     labels: Labels, midpoints: tuple[tuple[str, str | int, str | int], ...]
 ) -> tuple[tuple[str, ...], Array, Array]:
     """Return the names, points (N, K, 2) and scores (N, K), with the midpoints last."""
-    names, xy, scores = labels.names, labels.xy, np.asarray(labels.with_scores().scores)
+    names = labels.names
+    xy = labels.xy
+    scores = np.asarray(labels.with_scores().scores)
     for name, *ends in midpoints:
         a, b = keypoint_indices(names, ends)
         names = (*names, name)

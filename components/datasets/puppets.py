@@ -77,11 +77,13 @@ class Puppets(GeneratedClips):
         background: "static", or "moving" for one that drifts within the clip.
         skeleton: "human" from the front or "animal" from its left.
         seed: seed of all random choices.
-        pair_range: smallest and largest distance from target to source frame; None for any other.
+        pair_range: smallest and largest distance from target to source frame; None for any other
+            frame of the clip.
         scene: also return the background of each frame, estimated from the clip's images.
     """
 
-    _name, _min_frames = "datasets/puppets", 2
+    _name = "datasets/puppets"
+    _min_frames = 2
     generated = True
 
     def __init__(
@@ -107,7 +109,8 @@ class Puppets(GeneratedClips):
                 f"datasets/puppets: pair_range={pair_range} leaves a frame without a partner. Use "
                 f"(min, max) with 1 <= min <= max and min <= {half}, half a clip."
             )
-        self.background, self.pair_range = background, (min_gap, max_gap)
+        self.background = background
+        self.pair_range = (min_gap, max_gap)
         self.scene = scene
         self._skeleton = SKELETONS[skeleton]
         self._bones = with_mirrored_bones(self._skeleton)
@@ -209,14 +212,16 @@ class Puppets(GeneratedClips):
         affines = affines * (size[:, None] / 2)  # from normalized coordinates to image pixels
         affines[:, :, 2] += to_pixel(0, size)
         for p in appearance.order:
-            texture, matrix = appearance.textures[p], affines[p]
+            texture = appearance.textures[p]
+            matrix = affines[p]
             h, w = texture.shape[:2]
             corners = matrix @ np.array([[-1, w, -1, w], [-1, -1, h, h], [1, 1, 1, 1]])
             x0, y0 = np.maximum(np.floor(corners.min(axis=1)), 0).astype(int).tolist()
             x1, y1 = np.minimum(np.ceil(corners.max(axis=1)) + 1, size).astype(int).tolist()
             matrix[:, 2] -= (x0, y0)
             patch = cv2.warpAffine(texture, matrix, (x1 - x0, y1 - y0))
-            alpha, region = patch[:, :, 3:], image[y0:y1, x0:x1]
+            alpha = patch[:, :, 3:]
+            region = image[y0:y1, x0:x1]
             # No overflow: a colour multiplied by alpha never exceeds alpha.
             region[:] = patch[:, :, :3] + (region * (255 - alpha.astype(np.uint16)) + 127) // 255
             parts[y0:y1, x0:x1][alpha[:, :, 0] > 127] = p + 1
@@ -289,7 +294,9 @@ class Puppets(GeneratedClips):
         return estimate_clip_background(read, windows), windows
 
     def _make_motion(self, clip: int) -> Motion:
-        rng, joint_index, frames = self._rng(clip, 0), self._joint_index, self.frames_per_clip
+        rng = self._rng(clip, 0)
+        joint_index = self._joint_index
+        frames = self.frames_per_clip
         proportions = rng.uniform(0.88, 1.12, (2, len(self._bones)))  # lengths, widths
         right_bones = [j for j, bone in enumerate(self._bones) if bone.joint.startswith("right_")]
         # both sides have the same proportions
@@ -316,7 +323,8 @@ class Puppets(GeneratedClips):
 
         discs = []
         for bone in self._drawn_bones:
-            j, start = joint_index[bone.joint], points[0, joint_index[bone.parent]]
+            j = joint_index[bone.joint]
+            start = points[0, joint_index[bone.parent]]
             sin, cos = np.sin(angles[0, j]), np.cos(angles[0, j])
             rows = []
             for position, radius in bone.outline:
@@ -339,7 +347,9 @@ class Puppets(GeneratedClips):
         return Motion(points * shrink + shift, angles[:, drawn_joints], scale * shrink, discs)
 
     def _make_appearance(self, clip: int) -> ClipAppearance:
-        rng, motion, skeleton = self._rng(clip, 1), self._motion(clip), self._skeleton
+        rng = self._rng(clip, 1)
+        motion = self._motion(clip)
+        skeleton = self._skeleton
         swing = np.full(2, 0.3)
         drift = _random_trajectories(rng, self.frames_per_clip, -swing / 2, swing / 2, swing)
         canvas = random_background(rng, max(as_pair(self.image_size)))
@@ -348,10 +358,12 @@ class Puppets(GeneratedClips):
         palette = {name: random_colour(rng, mean, dim, bright) for name in ("shirt", "pants")}
         palette["skin"] = random_colour(rng, mean, (0.5, 0.35, 0.25), (1.0, 0.85, 0.7))
         palette |= {name: random_colour(rng, mean, dark, bright) for name in ("hair", "shoe")}
-        period, style = rng.uniform(0.13, 0.18), int(rng.integers(3))
+        period = rng.uniform(0.13, 0.18)
+        style = int(rng.integers(3))
 
         density = self._mean_side / 2 * motion.scale.mean()  # roughly that of the image's pixels
-        textures, frames = [], []
+        textures = []
+        frames = []
         for bone, discs in zip(self._drawn_bones, motion.discs):
             low = (discs[:, :2] - discs[:, 2:]).min(axis=0) - 1 / density
             high = (discs[:, :2] + discs[:, 2:]).max(axis=0) + 1 / density
@@ -392,7 +404,8 @@ def _random_trajectories(
 ) -> np.ndarray:
     """Return (frames, n): a constant in [low, high] plus two sinusoids of up to `swing` in sum."""
     frequency_bounds = ([[1 / 90], [1 / 45]], [[1 / 45], [1 / 20]])  # cycles per frame
-    frequency, phase = rng.uniform(*frequency_bounds, (2, len(low))), rng.random((2, len(low)))
+    frequency = rng.uniform(*frequency_bounds, (2, len(low)))
+    phase = rng.random((2, len(low)))
     amplitude = rng.uniform(0.5, 1.0, (2, len(low))) * [[0.75], [0.25]] * swing
     angle = 2 * np.pi * (np.arange(frames)[:, None, None] * frequency + phase)
     return rng.uniform(low, high) + (amplitude * np.sin(angle)).sum(axis=1)

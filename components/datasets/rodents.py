@@ -50,9 +50,9 @@ class Rodents(GeneratedClips):
         clips: number of clips.
         frames_per_clip: length of a clip.
         view: "crop" is centred on the first animal's `points`; "frame" shows the whole arena.
-        body_length: range of the length from snout to tail base, in sides of the image; None for
-            (0.3, 0.7) in crops and (0.1, 0.35) in frames.
-        animals: the least and the most animals in a scene.
+        body_length: range of the length from snout to tail base, as a fraction of the image side;
+            None for (0.3, 0.7) in crops and (0.1, 0.35) in frames.
+        animals: (min, max) number of animals in a scene.
         points: some of snout, left_ear, right_ear, neck, trunk, tail_base, tail_1, tail_2, tail_3
             and tail_tip; None for all. An ear's point is its centre.
         coat: "black", "grey", "brown", "white", "hooded" or "piebald"; None for any.
@@ -90,10 +90,14 @@ class Rodents(GeneratedClips):
             coat=(coat, (*COATS, None)),
             floor=(floor, (*FLOORS, None)),
         )
-        self.body_length, self.animals = body_length or BODY_LENGTHS[view], animals
+        self.body_length = body_length or BODY_LENGTHS[view]
+        self.animals = animals
         check_range(NAME, "body_length", self.body_length, 0.01, 2)
         check_range(NAME, "animals", animals, 1, MAX_ANIMALS)
-        self.view, self.coat, self.floor, self.apparatus = view, coat, floor, apparatus
+        self.view = view
+        self.coat = coat
+        self.floor = floor
+        self.apparatus = apparatus
         self._columns = _select(points)
         self.keypoint_names = tuple(KEYPOINT_NAMES[j] for j in self._columns)
         self.edges, self.flip_pairs = (
@@ -134,7 +138,8 @@ class Rodents(GeneratedClips):
         return lru_get(self._scenes, clip, self._make_scene, CACHED_CLIPS)
 
     def _make_scene(self, clip: int) -> Scene:
-        side, (shortest, longest) = self.image_size, self.body_length
+        side = self.image_size
+        (shortest, longest) = self.body_length
         return Scene(
             (self.seed, SPLITS.index(self.split), clip),
             (side, side),
@@ -170,13 +175,13 @@ def write_clip(
         video: the file, such as ``mouse.mp4``.
         labels: a CSV file for ``fit --labels`` and ``annotate --labels``, in which hidden points
             are empty; None for none.
-        frames: their number.
+        frames: number of frames.
         size: width and height in pixels, both even.
         body_length: from snout to tail base, in pixels; each animal differs from it a little.
-        animals: their number.
+        animals: number of animals.
         points, coat, floor, apparatus, seed: as for `Rodents`.
-        absent: for the first animals, the frames in which each is not in the arena.
-        label_every: the label file has frame 0 and every so many frames after it.
+        absent: for each of the first animals, the frames in which it is not in the arena.
+        label_every: interval between labelled frames, starting at frame 0.
 
     Returns:
         The keypoints (frames, animals, J, 2) in pixels, also the hidden ones; NaN for an absent
@@ -198,7 +203,9 @@ def write_clip(
             raise ValueError(f"datasets/rodents: {name} must be from 1 to {most}, not {value}.")
     if size[0] % 2 or size[1] % 2:
         raise ValueError(f"datasets/rodents: a video needs an even width and height, not {size}.")
-    columns, lengths, counts = _select(points), (body_length, body_length), (animals, animals)
+    columns = _select(points)
+    lengths = (body_length, body_length)
+    counts = (animals, animals)
     scene = Scene(
         (seed, len(SPLITS), 0), size, frames, lengths, counts, None, coat, floor, apparatus
     )
@@ -207,7 +214,8 @@ def write_clip(
 
     def render(t: int) -> Array:
         frame = scene.render(t, [index for index, away in enumerate(absent[:animals]) if t in away])
-        xy[t], visible[t] = frame.xy[:, columns], frame.visible[:, columns]
+        xy[t] = frame.xy[:, columns]
+        visible[t] = frame.visible[:, columns]
         return frame.image
 
     write_video(video, map(render, range(frames)), FPS)

@@ -109,8 +109,10 @@ class SimpleH36M(MapStyleDataset):
         if role == "prior" and split == "test":
             raise ValueError("datasets/simple_h36m: role='prior' needs split='train'.")
         self._is_training_split = split == "train"
-        self.root, self.split = Path(root), split
-        self.image_size, self.use_mask = image_size, use_mask
+        self.root = Path(root)
+        self.split = split
+        self.image_size = image_size
+        self.use_mask = use_mask
         self._min_gap, self._max_gap = sample_window
         subjects = self.train_subjects if split == "train" else self.test_subjects
         self._sequences = [
@@ -163,12 +165,13 @@ class SimpleH36M(MapStyleDataset):
 
     @property
     def source_files(self) -> list[Path]:
-        """The images, masks and landmarks of a sample of its frames."""
+        """The image, mask and landmark files of a sample of the frames."""
 
         def sample(folder: str, suffix: str) -> list[Path]:
             return sample_files(lambda i: self._file(*self._items[i], folder, suffix), len(self))
 
-        images, masks = sample("WithBackground", ".jpg"), sample(MASK_DIR, ".png")
+        images = sample("WithBackground", ".jpg")
+        masks = sample(MASK_DIR, ".png")
         return [*images, *masks, *sample("Landmarks", ".mat")]
 
     def __len__(self) -> int:
