@@ -19,15 +19,17 @@ USED_POINTS = (0, 1, 2, 3, 5, 6, 8)  # of the nine: without the tips of the ears
 
 @READERS.register_module("readers/cat_head")
 class CatHead:
-    """Squares around the points; one clip per split.
+    """Square crops around the points; one clip per split.
 
-    With the lists of Zhang et al. (cat_train_images.txt, cat_test_images.txt) their test images are
-    "test"; without them, every tenth image is. Of the others, every second one is "prior", the rest
-    "train", so that the poses of a prior are never those of the training images.
+    If the lists of Zhang et al. (cat_train_images.txt, cat_test_images.txt) are present, they
+    define the split "test"; otherwise every tenth image is in "test". The remaining images
+    alternate between "train" and "prior", so that the poses of a prior are never those of the
+    training images.
 
     Args:
         raw: folder with CAT_00 ... CAT_06, each image with its .cat file beside it, and the lists.
-        scale: side of the squares, as a multiple of the longer side of the points' box.
+        scale: side of the square crop, as a multiple of the longer side of the points' bounding
+            box.
 
     Raises:
         FileNotFoundError: there is no .cat file.

@@ -10,14 +10,15 @@ from registry.roles import READERS
 
 @READERS.register_module("readers/coco")
 class COCO:
-    """One frame per object, in squares around its keypoints; every tenth image is for testing.
+    """One square crop around the keypoints of each object; every tenth image is for testing.
 
     Without the images, the set holds only poses and can serve as the prior of another set.
 
     Args:
         raw: a COCO file of keypoints, CVAT's XML, Label Studio's JSON, or the folder of an export.
         images: folder with the images; if None, they are looked for near the file.
-        scale: side of the squares, as a multiple of the longer side of the keypoints' box.
+        scale: side of the square crop, as a multiple of the longer side of the keypoints' bounding
+            box.
 
     Attributes:
         notes: warnings about missing images, and what was corrected in the labels.
@@ -37,9 +38,11 @@ class COCO:
     flip_pairs = ()
 
     def __init__(self, *, raw: str, images: str | None = None, scale: float = 1.5) -> None:
-        file, self.scale = find_export(raw), scale
+        file = find_export(raw)
+        self.scale = scale
         self.labels, self.folder, self.notes = locate_images(read_labels(file), file, images)
-        self.keypoint_names, self.edges = self.labels.names, self.labels.edges
+        self.keypoint_names = self.labels.names
+        self.edges = self.labels.edges
 
     def clips(self) -> Iterator[RawClip]:
         """Yield ``train/0``, ``test/0`` ..., at most 500 objects each."""

@@ -22,11 +22,11 @@ PARTS = (
 
 @READERS.register_module("readers/cub")
 class CUB:
-    """Squares around the birds' boxes, cut off at the photograph's edge; splits "train" and "test".
+    """Square crops around the birds' boxes, clipped to the image; splits "train" and "test".
 
-    A square that was cut off is stretched, as in AutoLink's code. Each photograph is a clip of its
-    own, whose name begins with the number of its class: ``include=("001.*",)`` selects CUB-001.
-    Read the set with ``pair="same"``. A part that is not visible is missing.
+    A clipped crop is stretched, as in AutoLink's code. Each photograph is a clip of its own, whose
+    name begins with the number of its class: ``include=("001.*",)`` selects CUB-001. Read the set
+    with ``pair="same"``. An invisible part counts as not annotated.
 
     Args:
         raw: the folder CUB_200_2011, which holds images.txt.
@@ -65,7 +65,8 @@ class CUB:
     def clips(self) -> Iterator[RawClip]:
         """Yield a clip of one frame per photograph, in the order of images.txt."""
         for key, file in self.files.items():
-            path, parts = self.raw / "images" / file, self.parts[key]
+            path = self.raw / "images" / file
+            parts = self.parts[key]
             parts = parts[parts[:, 0].argsort()]
             yield RawClip(
                 name=file.removesuffix(PurePosixPath(file).suffix),
@@ -87,7 +88,8 @@ class CUB:
     def _table(self, name: str, num_rows: int, num_columns: int) -> dict[str, Array]:
         """Return the numbers (num_rows, num_columns) that a list has for each photograph."""
         rows: dict[str, list[Array]] = {key: [] for key in self.files}
-        where, advice = f"readers/cub: '{self.raw / name}'", "Download the list again."
+        where = f"readers/cub: '{self.raw / name}'"
+        advice = "Download the list again."
         for number, key, rest in self._rows(name):
             try:
                 values = np.array(rest.split(), float)
@@ -107,7 +109,7 @@ class CUB:
 
 
 def _square_within(box: Array, path: Path) -> Array:
-    """Return left, top, width and height of the square around a box, as far as the image goes."""
+    """Return (left, top, width, height) of the square around a box, clipped to the image."""
     try:
         size = np.array(image_size(path), float)
     except OSError:

@@ -35,17 +35,17 @@ FALLBACK_BOX_SCALE = 1.25  # of squares around the joints, where a box is missin
 
 @READERS.register_module("readers/h36m")
 class H36M:
-    """One clip per video and split; squares around the boxes of the release.
+    """One clip per video and split, in square crops around the boxes of the release.
 
-    Frames of the first half of each training video are the split "train", the poses of its second
-    half, without images, the split "prior"; of the test subjects, every 60th frame is "test". Where
-    the file of boxes is missing, the square is made of the joints.
+    The first half of each training video is the split "train". The poses of its second half,
+    without images, are the split "prior". Every 60th frame of the test subjects is "test". If the
+    file of boxes is missing, the crop is computed from the joints.
 
     Args:
         raw: folder with S1 ... S11, each with Videos and MyPoseFeatures/D2_Positions, and
-            MySegmentsMat/ground_truth_bb; instead of a video, a folder of its frames will do.
+            MySegmentsMat/ground_truth_bb; a folder of frames may replace a video.
         subjects: training subjects.
-        test_subjects: subjects of the test.
+        test_subjects: test subjects.
         stride: use every stride-th frame of the training videos, which have 50 per second.
         test_stride: use every test_stride-th frame of the test videos.
         poses: folder of the 2D poses below MyPoseFeatures.
@@ -84,7 +84,8 @@ class H36M:
         test_stride: int = 60,
         poses: str = "D2_Positions",
     ) -> None:
-        self.stride, self.test_stride = stride, test_stride
+        self.stride = stride
+        self.test_stride = test_stride
         self.videos: list[tuple[str, str, Path, bool]] = []  # subject, clip, pose file, is test
         for subject in (*subjects, *test_subjects):
             folder = Path(raw, f"S{subject}", "MyPoseFeatures", poses)
@@ -126,9 +127,9 @@ class H36M:
 
 
 class _MaskedClip(RawClip):
-    """A clip whose boxes are read on first use, so by the process that reads its images.
+    """A clip whose boxes are read lazily, by the process that reads its images.
 
-    The masks of the whole release take an hour to read, and a finished clip needs none.
+    The masks of the whole release take an hour to read, and an already prepared clip needs none.
     """
 
     _read_boxes: Callable[[], Array]

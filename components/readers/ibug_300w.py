@@ -29,18 +29,19 @@ PARTS = {
 
 @READERS.register_module("readers/ibug_300w")
 class IBug300W:
-    """Squares around the 68 points; one clip per folder of the release.
+    """Square crops around the 68 points; one clip per folder of the release.
 
     Splits are "train", "common" (helen and lfpw test), "challenging" (ibug) and "private" (the
-    300-W test set); papers call "common" and "challenging" together the full set. Errors in units
-    of the distance between the eyes come in two kinds: between the outer corners, which are points
-    36 and 45 (inter-ocular), and between the middles of points 36-41 and 42-47 (inter-pupil).
+    300-W test set); papers call "common" and "challenging" together the full set. Errors are
+    normalised by one of two eye distances: inter-ocular, between the outer corners (points 36 and
+    45), or inter-pupil, between the means of points 36-41 and 42-47.
 
     Args:
         raw: folder with afw, helen, lfpw, ibug and 300W, an image and its .pts side by side.
-        scale: side of the squares, as a multiple of the longer side of the points' box.
-        jitter: shift and scale each square at random, by up to this share of the points' box. Exact
-            squares give part of the answer away, which those of a face detector do not.
+        scale: side of the square crop, as a multiple of the longer side of the points' bounding
+            box.
+        jitter: shift and scale each crop at random, by up to this fraction of the points' bounding
+            box. Exact crops leak the landmarks' positions, unlike those of a face detector.
 
     Raises:
         FileNotFoundError: none of these folders has a .pts file.
@@ -63,12 +64,15 @@ class IBug300W:
             "private": (0, 600),
         },
     )
-    keypoint_names, edges, flip_pairs = FACE_NAMES, FACE_EDGES, FACE_FLIPS
+    keypoint_names = FACE_NAMES
+    edges = FACE_EDGES
+    flip_pairs = FACE_FLIPS
 
     def __init__(self, *, raw: str, scale: float = 1.7, jitter: float = 0.0) -> None:
         if not 0 <= jitter < 1:
             raise ValueError(f"jitter must be at least 0 and below 1, such as 0.1, not {jitter}.")
-        self.scale, self.jitter = scale, jitter
+        self.scale = scale
+        self.jitter = jitter
         self.parts = {
             part: sorted(Path(raw, part).glob("*.pts"), key=natural_sort_key)
             for part in PARTS

@@ -21,18 +21,18 @@ NUM_TRAIN, NUM_TEST = 1000, 1000
 class LSP:
     """Whole photographs, padded to squares; the first 1,000 are "train" and the others "test".
 
-    No box comes from the labels. Left and right are the person's own. Each photograph is a clip of
-    its own, such as ``im0001``, so read the set with ``pair="same"``.
+    The crop does not depend on the labels. Left and right are the person's own. Each photograph is
+    a clip of its own, such as ``im0001``, so read the set with ``pair="same"``.
 
     Args:
         raw: folder with joints.mat and images.
 
     Attributes:
-        notes: what the folder lacks of the release.
+        notes: warnings about parts of the release that the folder lacks.
 
     Raises:
         FileNotFoundError: there is no joints.mat.
-        ValueError: it is damaged, or belongs to another dataset.
+        ValueError: joints.mat is damaged, or belongs to another dataset.
 
     Source: none; Johnson and Everingham (2010)
     """
@@ -99,7 +99,7 @@ def _read_joints(file: Path, count: int) -> Array:
 
 
 def _square_around(file: Path) -> Array | None:
-    """Return the box (1, 4) that pads a photograph; None if reading it will report an error."""
+    """Return the box (1, 4) that pads a photograph to a square; None if it is unreadable."""
     try:
         return np.array([source_window(image_size(file), "pad", None)], float)
     except OSError:

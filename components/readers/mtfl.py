@@ -14,7 +14,8 @@ from registry.roles import READERS
 from registry.type_aliases import Array
 
 NUM_TRAIN, NUM_AFLW_FIT, NUM_AFLW_TEST = 10000, 1995, 1000
-NUM_POINTS, NUM_ATTRIBUTES = 5, 4  # gender, smile, glasses and head pose, which are not kept
+NUM_POINTS = 5
+NUM_ATTRIBUTES = 4  # gender, smile, glasses and head pose, which are not kept
 
 
 @READERS.register_module("readers/mtfl")
@@ -28,10 +29,10 @@ class MTFL:
     nothing is tracked from one face to the next. Read the set with ``pair="same"``.
 
     Args:
-        raw: folder with testing.txt and AFLW, and if at hand training.txt, lfw_5590 and net_7876.
+        raw: folder with testing.txt and AFLW, and optionally training.txt, lfw_5590 and net_7876.
 
     Attributes:
-        notes: what the folder lacks of the release.
+        notes: warnings about parts of the release that the folder lacks.
 
     Raises:
         FileNotFoundError: there is no testing.txt.

@@ -20,13 +20,14 @@ LABEL_PATTERN = re.compile(r"(\d+)_\d+_\d+_.*_lm\.mat")
 
 @READERS.register_module("readers/multipie")
 class MultiPIE:
-    """Poses without images, in squares around the points; one clip per person.
+    """Poses without images, in square crops around the points; one clip per person.
 
     Profile views, which have 39 points instead of 68, are not used.
 
     Args:
         raw: folder with the landmark files 001_01_01_051_07_lm.mat ..., at any depth.
-        scale: side of the squares, as a multiple of the longer side of the points' box.
+        scale: side of the square crop, as a multiple of the longer side of the points' bounding
+            box.
 
     Raises:
         FileNotFoundError: there is no such file.
@@ -42,7 +43,9 @@ class MultiPIE:
         layout="the landmark files <subject>_<session>_<recording>_<camera>_<flash>_lm.mat, with "
         "the variable pts; images are not needed",
     )
-    keypoint_names, edges, flip_pairs = FACE_NAMES, FACE_EDGES, FACE_FLIPS
+    keypoint_names = FACE_NAMES
+    edges = FACE_EDGES
+    flip_pairs = FACE_FLIPS
 
     def __init__(self, *, raw: str, scale: float = 1.7) -> None:
         self.scale = scale

@@ -26,11 +26,12 @@ PENN_ACTION = ("head", *(f"{side}_{joint}" for joint in LIMB_JOINTS for side in 
 
 @READERS.register_module("readers/penn_action")
 class PennAction:
-    """One clip per video; squares around the boxes of the release.
+    """One clip per video, in square crops around the boxes of the release.
 
-    Of each action's training videos, every other one is in the split "prior", so that the poses of
-    a prior are never those of the training images; the rest are "train", the release's test videos
-    "test". Joints that were not placed are missing, placed ones marked invisible are occluded.
+    Each action's training videos alternate between the splits "train" and "prior", so that the
+    poses of a prior are never those of the training images. The release's test videos are "test".
+    Joints without a position count as missing; those with a position but marked invisible count as
+    occluded.
 
     Args:
         raw: folder with frames/0001/000001.jpg and labels/0001.mat; without frames, only the
@@ -67,7 +68,8 @@ class PennAction:
         folder = Path(raw, "labels") if Path(raw, "labels").is_dir() else Path(raw)
         self.labels = sorted(folder.glob("*.mat"), key=natural_sort_key)
         self.frames = Path(raw, "frames")
-        self.actions, self.views = actions, views
+        self.actions = actions
+        self.views = views
         if not self.labels:
             raise FileNotFoundError(
                 f"readers/penn_action: no labels/0001.mat in '{raw}'. Get Penn_Action.tar.gz from "
@@ -92,14 +94,15 @@ class PennAction:
             # some files store small unsigned integers, which would overflow below
             points = np.stack([mat["x"], mat["y"]], -1).astype(np.float64)
             is_visible = mat["visibility"].astype(bool)
-            action, view = str(mat["action"][0]), str(mat["pose"][0])
+            action = str(mat["action"][0])
+            view = str(mat["pose"][0])
             corners = mat["bbox"].astype(np.float64).reshape(-1, 4) - 1
             is_train = int(mat["train"].astype(int).ravel()[0]) == 1
         except (KeyError, ValueError, IndexError, OSError) as error:
             raise ValueError(f"'{label}' is not a Penn Action label file ({error}).") from error
         placed = (points > 1).any(-1)  # the others are left in the top left corner
         visible = np.where(is_visible, VISIBLE, np.where(placed, OCCLUDED, MISSING))
-        # some videos have fewer boxes than frames: the last one stays
+        # some videos have fewer boxes than frames: repeat the last box
         corners = corners[np.minimum(np.arange(len(points)), len(corners) - 1)]
         files = [self.frames / label.stem / f"{t + 1:06d}.jpg" for t in range(len(points))]
         clip = RawClip(

@@ -27,13 +27,14 @@ STACK_SUFFIXES = (".slp", ".h5", ".hdf5", ".tif", ".tiff", ".seq")  # decoded by
 
 @READERS.register_module("readers/sleap")
 class SLEAP:
-    """One clip per video and track, in squares that follow the points.
+    """One clip per video and track, in square crops that follow the points.
 
     Args:
         raw: the project (.slp), package (.pkg.slp) or analysis file (.h5).
-        videos: the video, or a folder to search for the videos. If None, they are where the file
-            says, or near it.
-        scale: side of the squares, as a multiple of the longer side of the points' box.
+        videos: the video, or a folder to search for the videos. If None, they are looked for at the
+            paths stored in `raw`, or near `raw`.
+        scale: side of the square crop, as a multiple of the longer side of the points' bounding
+            box.
         predictions: also use predicted instances; if None, only when the file has no labels.
 
     Attributes:
@@ -60,7 +61,8 @@ class SLEAP:
         scale: float = 1.5,
         predictions: bool | None = None,
     ) -> None:
-        labels, self.scale = read_labels(raw, predictions), scale
+        labels = read_labels(raw, predictions)
+        self.scale = scale
         if videos and not Path(videos).exists():
             raise FileNotFoundError(f"readers/sleap: there is no '{videos}'. Check videos=.")
         search = Path(videos) if videos else None
@@ -70,7 +72,8 @@ class SLEAP:
         if labels.format != "sleap":
             labels = _add_sources(labels, search or Path(raw).parent)
         self.labels, self.notes = correct_labels(labels, raw)
-        self.keypoint_names, self.edges = labels.names, labels.edges
+        self.keypoint_names = labels.names
+        self.edges = labels.edges
         self._files = self._locate(Path(raw), search)
 
     def _locate(self, raw: Path, search: Path | None) -> dict[int, Path]:
@@ -87,7 +90,8 @@ class SLEAP:
         located = locate_files(distinct, raw.parent, search, VIDEO_SUFFIXES, "readers/sleap")
         files = {}
         for index in sorted(first_frames):
-            source, name = sources[index], stored[index]
+            source = sources[index]
+            name = stored[index]
             file = located.get(distinct.index(name))
             if len(first_frames) == 1 and not source.container and not source.is_folder:
                 if search is not None and search.is_file():
@@ -109,19 +113,23 @@ class SLEAP:
 
     def clips(self) -> Iterator[RawClip]:
         """Yield ``<video>/<track>`` ..."""
-        labels, groups = self.labels, defaultdict(list)
-        videos, counts = _source_names(labels.sources), Counter[tuple[str, str]]()
+        labels = self.labels
+        groups = defaultdict(list)
+        videos = _source_names(labels.sources)
+        counts = Counter[tuple[str, str]]()
         frame_names = [name.rpartition("/")[2] for name in labels.files]
         for row, ((index, _), frame) in enumerate(zip(labels.row_places, labels.files)):
             counts[frame, self._tracks[row]] += 1  # several instances without a track are numbered
-            count, prefix = counts[frame, self._tracks[row]], frame.rpartition("/")[0]
+            count = counts[frame, self._tracks[row]]
+            prefix = frame.rpartition("/")[0]
             is_path = labels.format == "sleap" or Path(prefix).suffix.lower() in VIDEO_SUFFIXES
             video = videos[index] if prefix and is_path else prefix
             if labels.has_points[row]:
                 parts = video, self._tracks[row], str(count) * (count > 1)
                 groups[index, "/".join(filter(None, parts))].append(row)
         for (index, name), rows in groups.items():
-            source, file = labels.sources[index], self._files[index]
+            source = labels.sources[index]
+            file = self._files[index]
             rows.sort(key=lambda row: natural_sort_key(frame_names[row]))
             frames = [frame_names[row] for row in rows]
             xy = labels.xy[rows]
@@ -151,7 +159,7 @@ def _list_videos(path: Path) -> list[Path]:
 
 
 def _add_sources(labels: Labels, videos: Path) -> Labels:
-    """Give a table or a result its videos, whose names may begin those of its frames."""
+    """Attach video sources to labels, by the video name that begins each frame's name."""
     by_stem = {video.stem: video.name for video in _list_videos(videos)}
     sources: dict[Source, int] = {}
     places = []
@@ -166,7 +174,7 @@ def _add_sources(labels: Labels, videos: Path) -> Labels:
 
 
 def _source_names(sources: Sequence[Source]) -> list[str]:
-    """Return distinct names: the stems, with as many parent folders as that takes."""
+    """Return distinct names: the stems, with as many parent folders as are needed."""
     paths = [path_parts(s.path if s.is_folder else os.path.splitext(s.path)[0]) for s in sources]
     names = ["/".join(parts[-1:]) for parts in paths]
     for depth in range(2, max(map(len, paths)) + 1):

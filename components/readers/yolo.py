@@ -13,14 +13,16 @@ from registry.roles import READERS
 
 @READERS.register_module("readers/yolo")
 class YOLO:
-    """One frame per instance, in squares around its keypoints; splits as in the YAML file.
+    """One square crop around the keypoints of each instance; splits as in the YAML file.
 
     Args:
         raw: the data.yaml of a YOLO pose dataset, or its folder.
-        scale: side of the squares, as a multiple of the longer side of the keypoints' box.
+        scale: side of the square crop, as a multiple of the longer side of the keypoints' bounding
+            box.
 
     Attributes:
-        notes: how many images have no labels; these are left out. What was corrected in the labels.
+        notes: the number of images that were skipped for lack of labels, and corrections made to
+            the labels.
 
     Raises:
         FileNotFoundError: the YAML file or the training images do not exist.
@@ -36,7 +38,8 @@ class YOLO:
     edges = ()
 
     def __init__(self, *, raw: str, scale: float = 1.5) -> None:
-        self.dataset, self.scale = read_yolo_dataset(raw), scale
+        self.dataset = read_yolo_dataset(raw)
+        self.scale = scale
         self.keypoint_names = self.dataset.labels.names
         self.flip_pairs = self.dataset.flip_pairs
         self.labels, self.notes = correct_labels(hide_stand_ins(self.dataset.labels, raw), raw)
