@@ -50,8 +50,8 @@ if TYPE_CHECKING:
     from registry.runtime.precision import use_precision as use_precision
     from zoo.dispatch.evaluate import evaluate as evaluate
     from zoo.dispatch.train import train as train
-    from zoo.drawing.animate import AnimationResult as AnimationResult
     from zoo.drawing.animate import animate as animate
+    from zoo.drawing.animation_frames import AnimationResult as AnimationResult
     from zoo.drawing.edit import PictureLayers as PictureLayers
     from zoo.drawing.edit import edit as edit
     from zoo.drawing.edit import layers as layers
@@ -96,7 +96,7 @@ __version__ = _LIBRARY_VERSION
 
 # public name -> the module that defines it, imported on first use
 _LAZY_IMPORTS = {
-    "AnimationResult": "zoo.drawing.animate",
+    "AnimationResult": "zoo.drawing.animation_frames",
     "CompareResult": "zoo.training.compare",
     "ExportResult": "zoo.models.export",
     "FitResult": "zoo.tracking.fewshot.fit",

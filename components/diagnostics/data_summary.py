@@ -36,7 +36,7 @@ def describe_left_out(dataset: Any, split: str) -> list[str]:
 
 def list_unread_files(datasets: Sequence[Any]) -> tuple[list[Finding], list[str]]:
     """Return what datasets have said of damaged files, and of files of other kinds, each once."""
-    joined = [each._datasets for each in datasets if is_dataset(each, "self_training")]
+    joined = [getattr(each, "joined_datasets", ()) for each in datasets]
     layers = [layer for dataset in chain(datasets, *joined) for layer in iter_layers(dataset)]
     sources = [getattr(layer, "_clips", None) for layer in layers]
     files = [source for source in sources if isinstance(source, FileFrames)]

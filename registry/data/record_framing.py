@@ -67,8 +67,8 @@ def list_finders(dataset: Any) -> tuple[list[str], list[str]]:
 def _find_frame_source(dataset: Any) -> Any:
     """Return the prepared set or the files that a dataset reads; None for other kinds."""
     frames = unwrap_dataset(dataset)
-    if hasattr(frames, "labelled_dataset"):  # it adds unlabelled images to that one
-        return _find_frame_source(frames.labelled_dataset)
+    if hasattr(frames, "joined_datasets"):  # the first one has the labels
+        return _find_frame_source(frames.joined_datasets[0])
     return frames.frame_source() if isinstance(frames, DATASETS.get("datasets/frames")) else None
 
 

@@ -26,7 +26,7 @@ for name in sys.argv[1:]:
     for first_stage in cfg.get("origins", ()):
         options[f"origins.{first_stage}.train.iterations"] = 2
     run = zoo.train(name, options=options, verbose=False)
-    package = zoo.save(run, f"packages/{name}", license="apache-2.0")
+    zoo.save(zoo.load(run), f"packages/{name}", name="mine", license="apache-2.0")
     model = zoo.load(f"dir:packages/{name}")
     image = np.random.default_rng(0).integers(0, 256, (64, 64, 3), np.uint8)
     points = [each.predict(image).landmarks.xy.tolist() for each in (zoo.load(run), model)]

@@ -7,7 +7,7 @@ import copy
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import cv2
 import numpy as np
@@ -55,7 +55,7 @@ def _with_own_detector(model: Model) -> Model:
     if renders.driver or isinstance(model, Forecasts) or not isinstance(size, int):
         return model  # pipelines/heads would hide its driver or its forecast, and cuts squares
     pipeline = Heads(
-        image_pipeline=model, instance_detector=model.instance_detector, image_size=size
+        image_pipeline=cast(Any, model), instance_detector=model.instance_detector, image_size=size
     )
     return Model.from_pipeline(
         pipeline.eval(), entry=model.entry, keypoints=model.keypoints, preprocess=model.preprocess

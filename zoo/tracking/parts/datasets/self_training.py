@@ -23,7 +23,7 @@ class SelfTraining(MapStyleDataset):
             that of ``pipelines/frozen_features`` does. Any labels that they have are dropped.
 
     Attributes:
-        labelled_dataset: the argument ``labelled``.
+        joined_datasets: the labelled dataset, and the other one.
         num_labelled: the number of items with true labels.
         needs_teacher: whether the other items have no labels yet.
 
@@ -44,8 +44,7 @@ class SelfTraining(MapStyleDataset):
         [other], self.needs_teacher = given, unlabelled is not None
         if not self.needs_teacher and tuple(labelled.keypoint_names) != tuple(other.keypoint_names):
             raise ValueError("labelled and pseudo_labelled must have the same keypoints.")
-        self._datasets = labelled, other
-        self.labelled_dataset = labelled
+        self.joined_datasets = labelled, other
         self.num_labelled = len(labelled)
         self.source_files = [*labelled.source_files, *other.source_files]
         self.keypoint_names = labelled.keypoint_names
@@ -54,22 +53,22 @@ class SelfTraining(MapStyleDataset):
 
     def describe_framing(self) -> Framing:
         """Return how the labelled frames are made, which a trained model records."""
-        return describe_dataset(self.labelled_dataset)
+        return describe_dataset(self.joined_datasets[0])
 
     def __len__(self) -> int:
-        return sum(map(len, self._datasets))
+        return sum(map(len, self.joined_datasets))
 
     def keypoints(self, index: int) -> NDArray[np.float32] | None:
         """Return the keypoints (J, 2) of an item; None if one is missing."""
         is_pseudo_labelled, index = self._locate(index)
         if is_pseudo_labelled and self.needs_teacher:
             return None
-        return self._datasets[is_pseudo_labelled].keypoints(index)
+        return self.joined_datasets[is_pseudo_labelled].keypoints(index)
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return an item of either dataset, with the further key ``is_pseudo_labelled``."""
         is_pseudo_labelled, index = self._locate(index)
-        item = self._datasets[is_pseudo_labelled].sample(index, rng)
+        item = self.joined_datasets[is_pseudo_labelled].sample(index, rng)
         item = {key: value for key, value in item.items() if key != "mask"}  # which few have
         if is_pseudo_labelled and self.needs_teacher:
             item["keypoints"] = np.full((len(self.keypoint_names), 2), np.nan, np.float32)

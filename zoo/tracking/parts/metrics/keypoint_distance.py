@@ -73,9 +73,8 @@ class KeypointDistance(ImageScore):
             )
         super().__init__()
         self._judge = judge
-        if judge is not None:
-            detector = Judge(judge)
-        self.detector: Any = detector or _TrainedDetector(modules, str(weights))
+        given = detector if judge is None else Judge(judge)
+        self.detector: Any = given or _TrainedDetector(modules, str(weights))
 
     @torch.no_grad()
     def compare(self, image: Tensor, target: Tensor) -> Tensor:
