@@ -18,11 +18,12 @@ import registry, zoo
 
 report = {"origin": zoo.__file__}
 for name in sys.argv[1:]:
-    options = {"train.iterations": 2, "train.batch_size": 2, "data.train.clips": 2}
+    options = {"train.iterations": 2, "train.batch_size": 2}
+    options |= {"evaluate.fit_items": 16, "evaluate.batch_size": 8}
     cfg = registry.load_config(name)
-    for key in ("val", "test"):
-        inner = ".frame_dataset" if "frame_dataset" in cfg["data"][key] else ""
-        options[f"data.{key}{inner}.clips"] = 2
+    test = "data.test.frame_dataset" if "frame_dataset" in cfg["data"]["test"] else "data.test"
+    for key in (test, "data.val"):
+        options |= {f"{key}.clips": 2, f"{key}.frames_per_clip": 4}
     for first_stage in cfg.get("origins", ()):
         options[f"origins.{first_stage}.train.iterations"] = 2
     run = zoo.train(name, options=options, verbose=False)
