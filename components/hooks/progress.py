@@ -18,7 +18,7 @@ from registry.io.atomic import WriteError, translate_disk_errors, write_text
 from registry.roles import HOOKS
 from registry.runtime import progress
 
-REPORT_INTERVAL_S = 10  # maximum between two plain lines, minimum between two plots
+REPORT_INTERVAL_S = 10  # longest time between printed lines, and shortest between plots
 UNDIVIDED_PREFIX = "undivided_"
 
 
@@ -172,7 +172,7 @@ class Progress(Hook):  # type: ignore[misc]
 def _average_over_processes(values: dict[str, torch.Tensor]) -> dict[str, torch.Tensor]:
     """Return the means of scalars; all processes must call this, with the same names."""
     stacked = torch.stack([value.reshape(()) for value in values.values()]).cpu()
-    dist.all_reduce(stacked)  # on the CPU: a hang of a GPU's collective would not be timed here
+    dist.all_reduce(stacked)  # on the CPU, since a hanging GPU collective has no timeout here
     return dict(zip(values, stacked / dist.get_world_size()))
 
 

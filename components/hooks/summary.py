@@ -53,27 +53,29 @@ class Summary(Hook):  # type: ignore[misc]
         """Say what is left out of the data and why, and warn of data that do not suit the run."""
         datasets = job.datasets
         lines: list[str] = []
-        for name in describe_data(job):
+        splits = [name for name in SPLITS if datasets(name) is not None]
+        descriptions = {name: describe_split(datasets, name) for name in splits}
+        for name in splits:
             lines += describe_left_out(datasets(name), name)
         warnings = list(check_prior(job.module.pipeline, datasets))
-        if not job.data.annotated:  # labels hold whatever the shape and the order of the frames
+        if not job.data.annotated:  # with labels, the shape and order of the frames do not matter
             warnings += check_clips(datasets("train"))
-        damage, skipped = list_unread_files(list(map(datasets, describe_data(job))))
-        for line in (*damage, *skipped):  # the datasets have shown these
+        damage, skipped = list_unread_files(list(map(datasets, splits)))
+        for line in (*damage, *skipped):  # the datasets have already printed these
             job.progress.log(line)
         if damage:
             message = "damaged files are left out, wholly or in part ({count}); {log} lists them"
             log = job.work_dir / "log.txt"
             warnings.append(Finding("damaged_files", message, count=len(damage), log=log))
-            job.findings += damage
-        job.data_warnings = [finding.line for finding in warnings]
-        job.findings += [as_finding(line, "data_note", "info") for line in (*lines, *warnings)]
+            job.report.add_findings(damage)
+        job.report.set_data_checks(descriptions, [finding.line for finding in warnings])
+        job.report.add_findings(as_finding(x, "data_note", "info") for x in (*lines, *warnings))
         for line in (*lines, *warnings):
             job.progress.say(format_line(line))
 
     @keep_rng_state()
     def before_train(self, runner: Any) -> None:
-        """Log data, size of the model, machine and plan; print their gist, and the warnings."""
+        """Log the data, model size, hardware and schedule; print a short form and any warnings."""
         if runner.rank == 0:
             for line in describe_setup(runner.job, runner.iter):
                 runner.job.progress.log(line)
@@ -82,10 +84,10 @@ class Summary(Hook):  # type: ignore[misc]
             job = runner.job
             stated = parse_section(job.cfg, "train")
             for finding in check_batch(stated, job.settings, runner.world_size, job.module):
-                job.findings.append(finding)
+                job.report.add_findings([finding])
                 job.progress.say(finding.line)
             if warning := describe_subtraction(runner.job.module, runner.job.datasets):
-                runner.job.findings.append(warning)
+                runner.job.report.add_findings([warning])
                 runner.job.progress.say(warning)
             if (image := draw_training_images(runner.job)) is not None:
                 write_png(runner.job.work_dir / "training.png", image)
@@ -96,9 +98,11 @@ class Summary(Hook):  # type: ignore[misc]
         Args:
             job: a finished job, with ``rows``.
         """
-        with use_feature_cache(job.feature_cache if job.data.views else None):
+        with use_feature_cache(job.setup.feature_cache if job.data.views else None):
             images = self._write_images(job)
-            verdict = judge_landmarks(job.evaluated(), job.datasets, job.settings.seed, job._start)
+            verdict = judge_landmarks(
+                job.evaluated(), job.datasets, job.settings.seed, job.state.start_weights
+            )
         done = f"{job.work_dir}: {format_count(job.iteration, 'iteration')} done"
         if job.iteration < job.settings.iterations:
             done += f" of {job.settings.iterations}, as a hook has stopped the run"
@@ -111,7 +115,7 @@ class Summary(Hook):  # type: ignore[misc]
             "metrics.json": "the scores",
         }
         files = {name: text for name, text in files.items() if (job.work_dir / name).is_file()}
-        job.findings += verdict
+        job.report.add_findings(verdict)
         for line in (
             f"{done}, {describe_peak_memory()} at most",
             *(format_results(job.rows).splitlines() if job.rows else ()),
@@ -121,9 +125,9 @@ class Summary(Hook):  # type: ignore[misc]
         ):
             job.progress.log(line)
         scores = summarize_results(job.rows) if job.rows else pixel_error
-        scores = [line for line in scores if line not in job.left_out]  # these follow
+        scores = [line for line in scores if line not in job.setup.left_out]  # listed below
         lines = [done, "", *scores, *describe_skipped_scores(job), *map(format_line, verdict)]
-        lines += [*job.data_warnings, ""]
+        lines += [*job.report.data_warnings, ""]
         if picture := next((name for name in (*images, "curve.png") if name in files), None):
             lines.append(f"look at {job.work_dir / picture}: {files[picture]}")
         return "\n".join([*lines, *suggest_commands(job)])
@@ -162,7 +166,8 @@ def _choose_drawn_split(pipeline: Any, datasets: Any) -> str | None:
 def summarize_setup(job: Any, start: int) -> Iterator[str]:
     """Yield the lines printed at the start of a run: what is trained on what, and the warnings."""
     settings = job.settings
-    data = [text for name, text in describe_data(job).items() if name in ("train", "prior")]
+    descriptions = job.report.data_descriptions
+    data = [text for name, text in descriptions.items() if name in ("train", "prior")]
     span = f"from iteration {start} to {settings.iterations}"
     if not start:
         span = f"for {format_count(settings.iterations, 'iteration')}"
@@ -174,7 +179,7 @@ def summarize_setup(job: Any, start: int) -> Iterator[str]:
     else:
         yield f"training {job.work_dir} {span} on {describe_device(job.module.pipeline)}"
     yield f"  data: {'; '.join(data)}"
-    if "test" in job.data.optional and job.datasets("test") is not None:  # no option has named it
+    if "test" in job.data.optional and job.datasets("test") is not None:  # a default, so name it
         yield f"  scored on: {unwrap_node(job.data.test).get('root', 'data.test')}"
     num_processes = get_dist_info()[1]
     has_total = job.cfg["train"].get("total_batch_size") is not None
@@ -189,16 +194,8 @@ def summarize_setup(job: Any, start: int) -> Iterator[str]:
         yield early_end
     if late := describe_late_schedules(job.cfg, settings.iterations):
         yield late
-    if not _lacks_test_data(job):  # it is not too late to supply what is missing
+    if not _lacks_test_data(job):  # shown early, while the user can still supply what is missing
         yield from describe_skipped_scores(job)
-
-
-def describe_data(job: Any) -> dict[str, str]:
-    """Return what a run uses of each dataset, as it was before the pipeline replaced any."""
-    if not job.data_descriptions:
-        names = [name for name in SPLITS if job.datasets(name) is not None]
-        job.data_descriptions = {name: describe_split(job.datasets, name) for name in names}
-    return dict(job.data_descriptions)
 
 
 def describe_device(pipeline: Any) -> str:
@@ -219,7 +216,7 @@ def describe_setup(job: Any, start: int) -> Iterator[str]:
         f"{torch.get_num_threads()} thread(s), torch {torch.__version__}, "
         f"{describe_peak_memory()} so far"
     )
-    yield from (f"data.{name}: {text}" for name, text in describe_data(job).items())
+    yield from (f"data.{name}: {text}" for name, text in job.report.data_descriptions.items())
     batch = describe_batch(settings, get_dist_info()[1])
     yield f"iterations {start} to {settings.iterations}, {batch}"
     yield ", ".join([describe_lr_schedule(settings), *describe_mmengine_optimizer(job.cfg)])
@@ -243,13 +240,13 @@ def describe_setup(job: Any, start: int) -> Iterator[str]:
 def describe_skipped_scores(job: Any) -> list[str]:
     """Return one line for each score that is skipped, with the reason."""
     if _lacks_test_data(job):
-        reason = job.left_out[0].values["reason"]
+        reason = job.setup.left_out[0].values["reason"]
         return [f"the run is not scored, as {reason}. Only scoring needs test data."]
-    return [f"left out: {note}" for note in job.left_out]
+    return [f"left out: {note}" for note in job.setup.left_out]
 
 
 def _lacks_test_data(job: Any) -> bool:
-    return any(getattr(note, "code", None) == "no_scores" for note in job.left_out)
+    return any(getattr(note, "code", None) == "no_scores" for note in job.setup.left_out)
 
 
 def describe_lr_schedule(settings: Any) -> str:

@@ -45,7 +45,7 @@ class Validation(Hook):  # type: ignore[misc]
             raise ConfigError(f"train.evaluate_every: {'; '.join(notes)}.")
         protocol, metric = next(iter(self.metrics.items()))
         self.sign = -1 if metric.higher_is_better else 1
-        # a resumed run competes with what it reached before
+        # a resumed run must beat its best score from before the checkpoint
         key = f"val_{protocol}"
         scores = [self.sign * record[key] for record in job.progress.records if key in record]
         self.best = min(scores, default=self.best)
@@ -60,7 +60,7 @@ class Validation(Hook):  # type: ignore[misc]
         runner.call_hook("before_val")
         runner.call_hook("before_val_epoch")
         scores = [self._evaluate(iteration) if runner.rank == 0 else {}]
-        if runner.distributed and self.job.runner_settings.get("custom_hooks"):
+        if runner.distributed and self.job.setup.runner_settings.get("custom_hooks"):
             dist.broadcast_object_list(scores, device=torch.device("cpu"))
         runner.call_hook("after_val_epoch", metrics=scores[0])
         runner.call_hook("after_val")
@@ -82,6 +82,6 @@ class Validation(Hook):  # type: ignore[misc]
         job.progress.say(f"validation at {iteration}: {text}")
         if score < self.best:
             self.best = score
-            # each process has only its own state: best.pth is for evaluation, last.pth for resuming
+            # Weights only: resuming needs the state of all processes, and only the first is here.
             self.job.save_weights(iteration, "best.pth")
         return {name: row["value"] for name, row in results.items()}

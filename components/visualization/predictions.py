@@ -47,7 +47,7 @@ def draw_test_errors(job: Job) -> np.ndarray | None:
     Returns:
         None if no keypoints were scored.
     """
-    metrics = [metric for metric in job.metrics.values() if hasattr(metric, "matched")]
+    metrics = [metric for metric in job.report.metrics.values() if hasattr(metric, "matched")]
     dataset: Any = job.datasets("test")
     if not metrics:
         return None

@@ -20,7 +20,7 @@ OWN_KEYS = {"release", "inferred", "mask_supervision"}  # by which that file is 
 KEPT = "{file} is yours, and is left as it is. The record of the run is in its checkpoints."
 
 
-@dataclass
+@dataclass(frozen=True)
 class RunRecord:
     """The facts of a run that its settings and weights do not tell.
 

@@ -1,1 +1,1 @@
-"""One training run: checks before it, the step, the loop and its memory options."""
+"""Training: the preflight checks, the job, the step, the loop and the options that save memory."""

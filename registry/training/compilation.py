@@ -1,4 +1,4 @@
-"""``torch.compile`` for a training step, with the remedies for two faults of torch 2.16."""
+"""``torch.compile`` for a training step, with workarounds for two bugs in torch 2.16."""
 
 from collections.abc import Callable
 from typing import Any
@@ -16,13 +16,13 @@ def compile_step[**P, T](
     Args:
         function: computes losses.
         cuda_graphs: replay the forward and backward passes as CUDA graphs.
-        arguments: further ones of ``torch.compile``.
+        arguments: passed to ``torch.compile``.
     """
     options: dict[str, Any] = {
         "triton.cudagraphs": cuda_graphs,
         "joint_custom_post_pass": _SaveUpdatedBuffers(),
-        # Scalar CPU kernels. A vectorized reduction that is tiled in two dimensions stores whole
-        # vectors, and so writes beyond an output that is shorter than one.
+        # Use scalar CPU kernels. A vectorized reduction that is tiled in two dimensions stores
+        # whole vectors, and so writes out of bounds if its output is shorter than one vector.
         "cpp.simdlen": 1,
     }
     return torch.compile(function, options=options, **arguments)
@@ -51,5 +51,5 @@ class _SaveUpdatedBuffers(CustomGraphPass):
                 node.replace_input_with(buffer, copy)
 
     def uuid(self) -> bytes:
-        """Return what identifies this pass in Inductor's cache."""
+        """Return the key of this pass in Inductor's cache."""
         return get_hash_for_files((__file__,))

@@ -21,8 +21,8 @@ from registry.io import checkpoint
 from registry.migrations.training_state import with_trained_arguments
 from registry.training.stages import find_init_dirs
 
-CREDITS_KEY = "pretrained_backbones"  # of a config; `publish` lists its rows in the card
-# If less than this share of the weights fits, the source is a mistake, such as another width.
+CREDITS_KEY = "pretrained_backbones"  # a config key, whose rows `publish` lists in the model card
+# A source of which less than this fraction matches is a mistake, such as a model of another width.
 MIN_FITTING_SHARE = 0.1
 FROZEN_ADVICE = "These layers will not be trained, so give the part the settings of its source."
 
@@ -30,14 +30,16 @@ State = Mapping[str, Tensor]
 
 
 class InitialWeights(NamedTuple):
-    """A trained model, as far as another one starts from it.
+    """The weights and metadata of a trained model, for initialising another model.
 
     Attributes:
-        name: of the model, or its file.
+        name: the model's name or file, for messages.
         state: the state dict of its pipeline.
-        credits: whose terms apply to it. Each row has a ``part``, a ``name`` and any ``license``.
-        training_only: the paths of the parts that only serve training, if it lacks them.
-        model, framing: the section ``model`` of its config, and how its frames were made, if known.
+        credits: the pretrained models whose licence terms apply to these weights. Each row has a
+            ``part``, a ``name`` and optionally a ``license``.
+        training_only: the paths of the parts that ``state`` omits because only training uses them.
+        model: the section ``model`` of its config, if known.
+        framing: how its training frames were cropped and resized, if known.
     """
 
     name: str
@@ -79,7 +81,7 @@ def read_weights(source: str, init_root: Path, find_weights: FindWeights | None)
 
 
 def get_submodule(pipeline: Any, name: str) -> Any:
-    """Return the part of a pipeline that ``train.init`` names; ``pipeline`` is the whole.
+    """Return the part of a pipeline that ``train.init`` names; ``pipeline`` names all of it.
 
     Raises:
         ConfigError: it does not have that part.
@@ -97,9 +99,10 @@ def match_initial_weights(
     find_weights: FindWeights | None,
     pending: Mapping[str, Mapping[str, Any]],
 ) -> Mapping[str, Any]:
-    """Return a config whose parts compute what their initial weights were trained to compute.
+    """Return a config whose parts have the arguments that their initial weights were trained with.
 
-    ``pending`` has the configs, by name, whose weights are still to be trained.
+    This only concerns arguments that the user has not set, and whose inferred values differ between
+    releases. ``pending`` holds the init configs that are still to be trained, by name.
     """
     folders = find_init_dirs(cfg, init_root)
     for part, reference in cfg["train"].get("init", {}).items():
@@ -121,19 +124,22 @@ def load_initial_weights(
     untrained: Mapping[str, InitialWeights] | None = None,
     framing: Mapping[str, Any] | None = None,
 ) -> tuple[dict[str, Any], list[str]]:
-    """Load the layers that fit into each part that a config's ``train.init`` names.
+    """Load the matching layers into each part that a config's ``train.init`` names.
 
-    ``untrained`` has stand-ins, by name, for the weights of configs that are still to be trained.
-    ``framing`` is the record of the run's frames.
+    ``untrained`` holds placeholder weights, by name, for init configs that are not yet trained.
+    ``framing`` says how the run's frames are cropped and resized.
 
     Returns:
-        The config with the credits of these weights, and lines that name what starts anew, what is
-        left over, and where a frozen part differs from its source.
+        The config with the credits of these weights, and notes. These name the layers that keep
+        their random weights, the unused source layers, and frozen parts that differ from their
+        source.
 
     Raises:
-        ConfigError: the weights are missing, hardly fit, or leave out a layer that will not train.
+        ConfigError: the weights are missing, too few of them match, or a frozen layer gets none.
     """
-    init, rows, notes = cfg["train"].get("init", {}), list(cfg.get(CREDITS_KEY, ())), []
+    init = cfg["train"].get("init", {})
+    rows = list(cfg.get(CREDITS_KEY, ()))
+    notes = []
     folders = find_init_dirs(cfg, init_root)
     for part, reference in init.items():
         name, source = init_from.split_reference(reference)
@@ -145,7 +151,7 @@ def load_initial_weights(
         keys = init_from.model_key(part), init_from.model_key(source)
         notes += describe_changed_part(module, cfg, *keys, weights, framing)
         for row in weights.credits:
-            # the terms of a network also apply to some of its layers
+            # a network's licence also applies if only some of its layers are loaded
             place = part if _move(source, row["part"], part) else _move(row["part"], source, part)
             if place and {**row, "part": place} not in rows:
                 rows.append({**row, "part": place})
@@ -155,10 +161,10 @@ def load_initial_weights(
 def _load_part(
     module: nn.Module, part: str, weights: InitialWeights, source: str, cfg: Mapping[str, Any]
 ) -> list[str]:
-    """Load the layers of the part ``source`` that fit; return lines on the others.
+    """Load the matching layers of the part ``source``, and return notes on the other layers.
 
     Raises:
-        ConfigError: hardly anything fits, or a layer that will not be trained does not.
+        ConfigError: too few weights match, or a layer that will not be trained gets none.
     """
     label = f"train.init.{part}: {weights.name}"
     saved = {key: v for k, v in weights.state.items() if (key := _move(k, source, "pipeline"))}
@@ -169,7 +175,7 @@ def _load_part(
             f"{label} has weights for {parts}, but none for '{source}'. Choose one, as in "
             f"'{name}:PART', take all with '{name}:pipeline', or leave {part} out of train.init."
         )
-    # Inner parts may have their own key in train.init, and a package lacks what only trains.
+    # Ignore submodules with their own key in train.init, and training-only parts of a package.
     inner = [_move(key, part, "pipeline") for key in cfg["train"]["init"] if key != part]
     lacking = [_move(path, source, "pipeline") for path in weights.training_only]
     own = module.state_dict()
@@ -207,12 +213,12 @@ def _load_part(
 
 
 def _spell(paths: Sequence[Any], part: str) -> str:
-    """Return paths within a part as the whole model has them."""
+    """Join paths that are relative to a part, written out from the root of the model."""
     return ", ".join(str(_move(path, "pipeline", part)) for path in paths)
 
 
 def _move(path: str, old: str, new: str) -> str | None:
-    """Return where a dotted path lies once the part ``old`` is ``new``; None if it is not in it."""
+    """Replace the prefix ``old`` of a dotted path by ``new``; None if it lacks that prefix."""
     keys, start, moved = (
         [] if each == "pipeline" else each.split(".") for each in (path, old, new)
     )
@@ -239,10 +245,10 @@ def _count(state: State) -> int:
 
 
 def _match_layers(module: nn.Module, saved: State) -> dict[str, str]:
-    """Return, for each key of a module's state dict whose layer fits, its key in ``saved``.
+    """Map the state dict keys of a module's matching layers to their keys in ``saved``.
 
-    A layer fits if it is stored with the same tensors and shapes. Where a head has been put on an
-    encoder, so that this has become the head's ``encoder``, its weights are found too.
+    A layer matches if it is saved with the same tensor names and shapes. If a saved encoder is now
+    wrapped in a head, as that head's attribute ``encoder``, its weights are matched too.
     """
     own = module.state_dict()
     matched = _match(own, saved, "", "")

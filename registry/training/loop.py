@@ -18,11 +18,12 @@ from registry.training.job import Job
 from registry.training.optim.optimizer import build_schedulers, get_optimizer_config
 from registry.training.step import FiniteCheck, defer_finite_check, run_train_step
 
-# mpirun follows the first two with SIGKILL before a step can end. Windows lacks the third.
+# SIGUSR1 is for mpirun, which follows SIGINT and SIGTERM with SIGKILL before a step can end.
+# Windows has no SIGUSR1.
 STOP_SIGNALS = tuple(
     getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGUSR1") if hasattr(signal, name)
 )
-FINITE_CHECK_EVERY = 100  # iterations, on a GPU and in a run that does not log
+FINITE_CHECK_EVERY = 100  # iterations between checks for NaN on a GPU, if train.log_every is 0
 
 
 class Interrupted(Exception):
@@ -61,7 +62,7 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
             runner.model.register_forward_hook(lambda *_: self._set_stage("backward pass"))
 
     def __getattr__(self, name: str) -> Any:
-        """Return a counter under the private name that hooks read from mmengine's loops."""
+        """Expose the counters under the private names that mmengine's hooks read."""
         if name in ("_iter", "_epoch", "_max_iters", "_max_epochs"):
             return getattr(self, name[1:])
         raise AttributeError(f"the training loop has no attribute '{name}'")
@@ -71,17 +72,18 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
 
         Raises:
             Interrupted: after Ctrl-C, SIGTERM or SIGUSR1, with the checkpoint written.
-            FloatingPointError: a loss or a gradient is not finite; nothing later has been saved.
+            FloatingPointError: a loss or a gradient is not finite; no later state was saved.
             RunError: memory ran out, or a loader process or another process of the run died.
         """
         runner, job = self.runner, self.job
         keep_freed_memory(not job.settings.checkpointing)
         torch.manual_seed(job.settings.seed + runner.rank)
-        if job.resume is not None:
-            with timed_collectives() if job.sharded else nullcontext():
-                self.iter = self.saved_iter = job.restore(runner)
+        if job.setup.resume is not None:
+            with timed_collectives() if job.state.sharded else nullcontext():
+                job.state.restore(runner)
+            self.iter = self.saved_iter = job.iteration
         runner.param_schedulers = build_schedulers(
-            job.runner_settings.get("param_scheduler"),
+            job.setup.runner_settings.get("param_scheduler"),
             runner.optim_wrapper,
             self.max_iters,
             self.iter,
@@ -99,8 +101,8 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
             runner.call_hook("before_train_epoch")  # all iterations are one epoch, as in mmengine
             runner.model.train()
             is_finished = self.stop_training or self.iter == self.max_iters
-            if is_finished and job.resume and not (job.work_dir / "last.pth").is_file():
-                job.save(runner, self.iter)  # no step will give this new folder a checkpoint
+            if is_finished and job.setup.resume and not (job.work_dir / "last.pth").is_file():
+                job.save(runner, self.iter)  # a new folder needs a checkpoint, but no step follows
             if not self.stop_training:
                 self._iterate()
             runner.call_hook("after_train_epoch")
@@ -131,8 +133,9 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
     def _iterate(self) -> None:
         runner, job = self.runner, self.job
         finite_check = defer_finite_check(job.module, runner.optim_wrapper)
-        # the norms of shards are not plain tensors, and only fused Adam can skip a step
-        finite_check.deferred = not job.sharded and not get_optimizer_config(job.cfg)
+        # A deferred check needs gradient norms that are plain tensors, which those of shards are
+        # not, and an optimizer that can skip a step on the device, which only fused Adam does.
+        finite_check.deferred = not job.state.sharded and not get_optimizer_config(job.cfg)
         self._set_stage("loading data")
         for data in self.dataloader:
             self._set_stage("forward pass")
@@ -140,16 +143,15 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
             job.set_lr(runner.optim_wrapper.optimizer, self.iter)
             finite_check.iteration = self.iter + 1
             log = run_train_step(runner.model, data, runner.optim_wrapper)
-            if job.ema is not None:
-                job.ema.update_parameters(job.module.pipeline)
+            job.state.update_ema()
             if self.heartbeat is not None and select_device().type == "cuda":
                 self.heartbeat.mark_step_end()
             self._set_stage("hooks")
             needs_weights = self._is_due(job.settings.panels_every, job.settings.evaluate_every)
             if needs_weights or self._is_due(job.settings.log_every or FINITE_CHECK_EVERY):
                 self._read(finite_check)
-            if needs_weights and job.sharded:
-                job.gather()
+            if needs_weights and job.state.sharded:
+                job.state.gather()
             runner.call_hook("after_train_iter", batch_idx=self.iter, data_batch=data, outputs=log)
             self._set_stage("end of the iteration")
             self.iter += 1
@@ -159,8 +161,8 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
             if due or stop_signal or self.stop_training or self.iter == self.max_iters:
                 self._set_stage("checkpoint", self.iter)
                 self._read(finite_check)
-                if self.stop_training and job.sharded:
-                    job.gather()
+                if self.stop_training and job.state.sharded:
+                    job.state.gather()
                 job.save(runner, self.iter)
                 self.saved_iter = self.iter
             if stop_signal:
@@ -170,12 +172,12 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
             self._set_stage("loading data")
 
     def _read(self, finite_check: FiniteCheck) -> None:
-        """Wait for the GPU, for ``train.timeout`` at most, and check the numbers left there."""
+        """Run the deferred finite checks, waiting at most ``train.timeout`` for the GPU."""
         with nullcontext() if self.heartbeat is None else self.heartbeat.waiting_for_gpu():
             finite_check.read()
 
     def _is_due(self, *intervals: int) -> bool:
-        """Return whether the current iteration is the last, or ends one of the intervals."""
+        """Return whether the current iteration is the last, or a multiple of an interval."""
         iteration = self.iter + 1
         return iteration == self.max_iters or any(
             every and not iteration % every for every in intervals
@@ -204,7 +206,7 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
         """
         if not dist.is_initialized():
             return self.stop_signal
-        # on the CPU: also with GPUs, errors are raised here
+        # A CPU tensor even in GPU runs, so that a failure of the collective is raised at this line.
         flags = torch.tensor([self.stop_signal, int(self.stop_training)])
         dist.all_reduce(flags, dist.ReduceOp.MAX)
         self.stop_training = bool(flags[1])

@@ -1,4 +1,4 @@
-"""Train one small network of ``prepare``, ``fit`` or ``distill``, or go on where it stopped."""
+"""Train or resume one of the small networks of ``prepare``, ``fit`` or ``distill``."""
 
 import json
 import math
@@ -21,7 +21,7 @@ from registry.training.runner import train, train_and_evaluate
 from registry.training.work_dir import lock_work_dir
 
 SPLITS = ("train", "fit", "test")
-PATH_KEYS = ("root", "annotations")  # of a dataset
+PATH_KEYS = ("root", "annotations")  # the arguments of a dataset that are paths
 
 Weights = Mapping[str, Tensor]
 
@@ -35,21 +35,22 @@ def train_network(
     trial_step: bool = True,
     command: str | None = None,
 ) -> Job:
-    """Train a resolved config on the selected device, or resume it, also in a moved project.
+    """Train a resolved config on the selected device, or resume it, even if its data have moved.
 
     Args:
-        cfg: of the run.
-        folder: of the same.
+        cfg: the resolved config.
+        folder: the folder of the run.
         initial: weights to start from, by the dotted name of their module.
-        is_temporary: the caller keeps only weights, and then calls :func:`discard_checkpoint`. Such
-            a run is short, so it begins again if its config has changed.
+        is_temporary: the caller keeps only the weights, and then calls :func:`discard_checkpoint`.
+            Such a run is short, so it restarts from scratch if its config has changed.
         trial_step: as in ``registry.train``.
-        command: the command whose result this run is. It is then scored and drawn, and the runs of
-            its ``train.init`` lie in its folder, and not beside it.
+        command: the command that delivers this run as its result. If given, the run is also scored
+            and drawn, and the runs of its ``train.init`` go inside ``folder`` instead of beside it.
 
     Raises:
-        ConfigError: the config, its data or ``initial`` is wrong, or the folder has learned others.
-        Interrupted: Ctrl-C; the same call resumes.
+        ConfigError: the config, its data or ``initial`` is invalid, or the folder holds a run that
+            was trained with different ones.
+        Interrupted: after Ctrl-C; repeat the call to resume.
     """
     options: dict[str, Any] = {"train.measure_images": False} if is_temporary else {}
     if initial:
@@ -80,7 +81,7 @@ def save_weights(folder: Path, weights: Weights) -> None:
 
 
 def discard_checkpoint(folder: Path) -> None:
-    """Delete what a temporary run needed only to resume; it may hold a whole backbone."""
+    """Delete what a temporary run needed only to resume, which may include a whole backbone."""
     (folder / "last.pth").unlink(missing_ok=True)
     if (init := _init_folder(folder)).is_dir():
         (init / "last.pth").unlink(missing_ok=True)
@@ -91,7 +92,7 @@ def discard_checkpoint(folder: Path) -> None:
 def length_options(
     cfg: Mapping[str, Any], iterations: float, batch_factor: int = 1, lr_factor: float = 1.0
 ) -> dict[str, Any]:
-    """Return the options that give a config so many steps, and multiply batch size and lr."""
+    """Return the options that set a config's iterations, and scale its batch size and lr."""
     settings = cfg["train"]
     wanted = {
         "iterations": max(math.ceil(iterations), 1),
@@ -108,7 +109,7 @@ def _init_folder(folder: Path) -> Path:
 
 
 def _update_data_paths(cfg: Mapping[str, Any], folder: Path) -> None:
-    """Give a run's checkpoint the present paths of its data, if their digests are the same."""
+    """Write the current data paths into a run's checkpoint, if the data's digests are unchanged."""
     state = checkpoint.load(file := folder / "last.pth")
     saved = json.loads(state["config"])
     old, new = unwrap_node(saved["data"].get("train")), unwrap_node(cfg["data"]["train"])

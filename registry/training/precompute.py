@@ -9,7 +9,6 @@ import torch
 from registry.data.deferred_images import identify_images
 from registry.data.loader import RunCache, collate, to_batch, training_items
 from registry.field_checks import adds_source_landmarks
-from registry.io import checkpoint
 from registry.runtime.distributed import cpu_barrier
 from registry.runtime.progress import progress_bar
 from registry.signatures import call_optional
@@ -19,15 +18,14 @@ from registry.training.job import Job
 def prepare_training_data(job: Job, rank: int, world_size: int) -> None:
     """Let the pipeline derive its training data from ``data.train``, cached in the run's folder."""
     pipeline: Any = job.module.pipeline
-    # first, since a user should see misread data before waiting for its features
+    # The preview comes first, so that users notice misread data before they wait for features.
     if rank == 0:
         dataset = job.datasets("train")
         line = call_optional(dataset, "write_preview", job.work_dir)
         if isinstance(line, str) and line:
             job.progress.say(line)
-    if job.state is not None:  # the loop restores everything later; the weights are needed now
-        checkpoint.load_submodule(pipeline, job.state, "pipeline", str(job.resume))
-    # the model config is part of the key: the weights do not determine the landmarks alone
+    job.state.preload_pipeline()  # prepare needs the weights now; the loop restores the rest later
+    # The cache key includes the model config, since the weights alone do not fix the landmarks.
     source = json.dumps([job.data.train, job.cfg["model"]], sort_keys=True)
     cache = RunCache(
         job.work_dir,
@@ -50,16 +48,18 @@ def prepare_training_data(job: Job, rank: int, world_size: int) -> None:
 def fill_feature_cache(job: Job, rank: int, world_size: int) -> None:
     """Pass every view of the training images (``data.views``) through the pipeline once.
 
-    Training would fill the cache by itself, but could not tell how long it will take. Each process
-    takes its share of the images.
+    Training would also fill the feature cache, but could then not estimate its remaining time. The
+    images are split across the processes.
     """
     pipeline: Any = job.module.pipeline
     if job.data.views is None or job.datasets("train") is None or not hasattr(pipeline, "predict"):
         return
-    device, was_training = next(pipeline.parameters()).device, pipeline.training
-    if not job.feature_cache.stores(device):
+    device = next(pipeline.parameters()).device
+    was_training = pipeline.training
+    if not job.setup.feature_cache.stores(device):
         return
-    items, batch_size = training_items(job.datasets, job.settings.seed), job.settings.pass_size
+    items = training_items(job.datasets, job.settings.seed)
+    batch_size = job.settings.pass_size
     num_used = job.settings.iterations * job.settings.batch_size * world_size
     indices = range(rank, min(len(items.item_indices) * job.data.views, num_used), world_size)
     losses = dict(job.module.losses.items())

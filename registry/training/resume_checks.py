@@ -1,7 +1,7 @@
 """Checks that a checkpoint, or a finished run, belongs to a config.
 
-Every setting counts unless it is listed here, so that a new one cannot be overlooked. Top-level
-variables count through the settings that use them.
+Every setting is compared unless it is listed here, so that a new one cannot be overlooked.
+Top-level variables are compared only through the settings that use them.
 """
 
 import json
@@ -22,7 +22,7 @@ from registry.io import checkpoint
 from registry.migrations.training_state import migrate_optimizer
 from registry.training.optim.optimizer import build_optimizer, get_optimizer_config
 
-# These only decide what a run reports, or change no more than its rounding.
+# These affect only what a run reports, or its floating-point rounding.
 HARMLESS = (
     *("plugins", "visualizer", "find_unused_parameters"),
     *("data.test", "data.optional", "data.workers"),
@@ -30,9 +30,9 @@ HARMLESS = (
     *("train.timeout", "train.measure_images"),
     *("train.log_every", "train.panels_every", "train.checkpoint_every"),
 )
-# These are harmless too, unless a hook can act on the scores, as by stopping early.
+# These are harmless too, unless a hook can act on the validation scores, like early stopping.
 VALIDATION = ("evaluate", "data.fit", "data.val", "train.evaluate_every")
-# A user may change these, and the schedules of the parts, for the rest of a run.
+# These may change when a run resumes, and so may the components' schedule arguments.
 FREE_ON_RESUME = (
     *("train.iterations", "train.lr", "train.lr_factors", "param_scheduler", "train.groups"),
     *("train.betas", "train.weight_decay", "train.init", "train.hooks", "custom_hooks"),
@@ -48,8 +48,8 @@ def config_difference(
 
     Args:
         old, new: resolved configs.
-        whole_run: compare finished runs, with the init configs that both hold; otherwise only what
-            must not change during a run.
+        whole_run: if true, compare all that affects a finished run, including the init configs
+            that both hold. If false, compare only the settings that must not change on resuming.
     """
     old_values = relevant_values(old, whole_run=whole_run)
     new_values = relevant_values(new, whole_run=whole_run)
@@ -78,14 +78,14 @@ def relevant_values(cfg: Mapping[str, Any], *, whole_run: bool) -> dict[str, Any
         ignored += VALIDATION
     if not whole_run:
         ignored += FREE_ON_RESUME
-        values["train.muon"] = bool(values["train.muon"])  # its factor is a learning rate
+        values["train.muon"] = bool(values["train.muon"])  # the factor may change, like lr
     prefixes = tuple(f"{key}." for key in ignored)
     kept = {key: value for key, value in values.items() if not f"{key}.".startswith(prefixes)}
     return dict(json.loads(json.dumps(kept)))
 
 
 def _list_settings(cfg: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a config's own settings with their defaults, each under one key of its several."""
+    """Return a config's settings with defaults filled in, and synonyms merged under one key."""
     runner = runner_settings(cfg)
     sections = {name: cfg.get(name) for name in SECTION_NAMES if name != "origins"}
     sections |= {name: runner.get(name) for name in RUNNER_KEYS if name != "optim_wrapper"}
@@ -99,14 +99,15 @@ def _list_settings(cfg: Mapping[str, Any]) -> dict[str, Any]:
             default = field.default if field.default_factory is MISSING else field.default_factory()
             default = None if default is MISSING else default
             values[f"{name}.{field.name}"] = (section or {}).get(field.name, default)
-    # The section train has the wrapper's precision, its learning rate and the average's decay.
+    # Skip the wrapper's precision and learning rate, and the EMA decay: the section train has them.
     wrapper = {**runner.get("optim_wrapper", {})}
     wrapper["optimizer"] = {k: v for k, v in get_optimizer_config(cfg).items() if k != "lr"}
     for key, value in wrapper.items():
         if value and key not in ("type", "dtype", "accumulative_counts"):
             values[f"optim_wrapper.{key}"] = value
     values["custom_hooks"] = [h for h in runner.get("custom_hooks", ()) if h["type"] != "EMAHook"]
-    # Both are the batch of a run in one process, whose division into passes may change.
+    # Compare the batch size of a single-process run, which either key can give. Its split into
+    # micro-batches may change.
     values[BATCH_KEY] = values.pop(TOTAL_KEY) or values[BATCH_KEY]
     return values
 
@@ -144,7 +145,7 @@ def check_resumable(state: Mapping[str, Any], file: Path, cfg: Mapping[str, Any]
 def check_optimizer_state(
     state: dict[str, Any], pipeline: Any, settings: Train, file: str, cfg: Mapping[str, Any]
 ) -> None:
-    """Check the optimizer state of a checkpoint against a pipeline, after its migration.
+    """Migrate a checkpoint's optimizer state in place, and check it against a pipeline.
 
     Raises:
         ConfigError: the groups differ, or a tensor is missing or of another shape or type.

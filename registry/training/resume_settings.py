@@ -1,7 +1,7 @@
 """The settings with which a run resumes: those of its ``config.json``, and the user's changes.
 
-A command need not repeat the options that began the run, and a shipped config may have changed
-since. So only what the user asks for anew is taken from the command.
+A resuming command need not repeat the options that started the run, and a shipped config may have
+changed since then. So only the user's new overrides are taken from the command.
 """
 
 from collections.abc import Iterable, Mapping
@@ -31,19 +31,19 @@ from registry.training.work_dir import find_resume_checkpoint
 
 Config = Mapping[str, Any]
 
-MAX_NAMED = 8  # differences that the note spells out
+MAX_NAMED = 8  # maximum number of differences that a note lists
 NO_SETTINGS = (INFERRED_KEY, NOTES_KEY, CREDITS_KEY, "origins")
 _ABSENT = object()
 
 
 def with_run_settings(cfg: dict[str, Any], work_dir: Path, resume: str | None) -> dict[str, Any]:
-    """Return the config with which a command resumes, and name what it keeps of the run's.
+    """Return the config to resume with, and print the stored settings that override ``cfg``.
 
-    Whether the run can go on with the user's changes is checked later, against its checkpoint.
+    Whether the run can resume with the user's changes is checked later, against its checkpoint.
 
     Args:
-        cfg: the command's result of ``load_config``. It is returned as it is if no run resumes,
-            if it builds on no shipped config, or if it is another config than the run's.
+        cfg: the command's config, from ``load_config``. It is returned unchanged if no run resumes,
+            if it inherits from no shipped config, or if the run was started from a different one.
         work_dir, resume: as for :func:`registry.train`.
 
     Raises:
@@ -62,8 +62,9 @@ def with_run_settings(cfg: dict[str, Any], work_dir: Path, resume: str | None) -
         return cfg
     asked = _with_earlier_options(cfg, record, shipped, _get_values(stored, run.options))
     try:
-        # What the command would give if it asked for nothing new. So an option counts as a change
-        # only if its value differs from the run's, and then with all that follows from it.
+        # The base of a three-way merge: the shipped config, with the run's values for this
+        # command's options. So an option counts as a change only if its value differs from the
+        # run's, and the settings derived from it then change too.
         unchanged = load_config(shipped, _get_values(stored, record.options))
     except ConfigError:  # an option names a variable that only the user's file has
         unchanged = stored
@@ -103,7 +104,7 @@ def _with_earlier_options(
     load = partial(load_config, record.file, data=record.data)
     try:
         return dict(merge_changes(load(record.options), cfg, load({**earlier, **record.options})))
-    except ConfigError:  # the file has lost one of these keys since
+    except ConfigError:  # one of these keys has since been removed from the file
         return cfg
 
 
@@ -113,7 +114,7 @@ def _describe_differences(resumed: Config, other: Config) -> str:
         dict(flatten({key: value for key, value in cfg.items() if key not in NO_SETTINGS}))
         for cfg in (resumed, other)
     )
-    texts: dict[tuple[str, str], str] = {}  # of a variable and its uses, only the first is named
+    texts: dict[tuple[str, str], str] = {}  # lists a variable, but not the keys that repeat it
     for key in sorted(ours | theirs, key=lambda key: key.count(".")):
         if ours.get(key) != theirs.get(key):
             values = f"{ours.get(key, 'unset')}, not {theirs.get(key, 'unset')}"

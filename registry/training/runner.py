@@ -13,7 +13,6 @@ from mmengine.hooks import Hook
 
 from registry.build import build
 from registry.config.files import is_resolved
-from registry.config.loaded import get_load_record
 from registry.config.loader import load_config
 from registry.config.locations import SHIPPED_CONFIG_DIR
 from registry.config.runner_keys import check_runner_keys
@@ -25,7 +24,6 @@ from registry.data.loader import train_loader
 from registry.data.record_framing import find_differences
 from registry.findings import Finding, as_finding
 from registry.io import atomic, provenance
-from registry.io.start_weights import copy_start
 from registry.runtime.device import select_device, use_device
 from registry.runtime.distributed import init_distributed, leave_together
 from registry.runtime.process_state import allow_open_files, use_cudnn_benchmark
@@ -37,14 +35,9 @@ from registry.training.engine.dashboard_backends import Status
 from registry.training.engine.mmengine_runner import make_runner, restore_globals
 from registry.training.initial_weights import FindWeights
 from registry.training.job import Job
-from registry.training.job_state import save_record
+from registry.training.job_builder import build_job
 from registry.training.loop import Interrupted
-from registry.training.memory.activation_checkpoint import enable_checkpointing
-from registry.training.optim.optimizer import (
-    WeightAverage,
-    build_optimizer,
-    describe_trained_losses,
-)
+from registry.training.optim.optimizer import describe_trained_losses
 from registry.training.precompute import fill_feature_cache, prepare_training_data
 from registry.training.stages import Stage, find_init_dirs, list_stages
 from registry.training.trial.preflight import try_stages
@@ -57,7 +50,7 @@ from registry.training.work_dir import (
     save_config,
 )
 
-OPEN_FILES = 4096  # each tensor that a loader process has sent is an open file while it lives
+OPEN_FILES = 4096  # each tensor from a loader process holds a file descriptor until it is freed
 
 
 def train_and_evaluate(
@@ -75,15 +68,15 @@ def train_and_evaluate(
     """Train, evaluate and draw: all that ``keypoint-zoo train`` does, except printing the result.
 
     Args:
-        cfg: resolved, from :func:`registry.load_config`; the path or name of a config; or
-            mmengine's ``Config``.
-        work_dir: as in :func:`train`; also gets metrics.json and held_out.gif (training_frames.gif
-            without other frames). Default: that of ``default_work_dir``.
+        cfg: a resolved config from :func:`registry.load_config`, the path or name of a config, or
+            an mmengine ``Config``.
+        work_dir: as in :func:`train`. It also receives metrics.json and held_out.gif, or
+            training_frames.gif if no frames are held out. By default, ``work_dirs/NAME``.
         resume, launcher, device, find_weights: as in :func:`train`.
         init_root: the folder that holds the runs named in ``train.init``; by default, the parent
             of ``work_dir``.
-        command: the command that the folder belongs to; another one's folder is refused.
-        source: the path or name from which a resolved ``cfg`` was just loaded, for the record.
+        command: the command that owns ``work_dir``. A folder of another command is refused.
+        source: the path or name from which a resolved ``cfg`` was loaded, for ``record.json``.
 
     Returns:
         The finished job with its ``rows`` and its ``summary``; in a distributed run, these are
@@ -91,7 +84,7 @@ def train_and_evaluate(
 
     Raises:
         ConfigError: the config, the data or the checkpoint is wrong.
-        Interrupted: Ctrl-C; ``work_dir/last.pth`` resumes.
+        Interrupted: after Ctrl-C; the run can resume from ``work_dir/last.pth``.
     """
     resolved = _resolve(cfg)
     work_dir = Path(work_dir or default_work_dir(cfg if isinstance(cfg, Config) else resolved))
@@ -102,11 +95,11 @@ def train_and_evaluate(
         job = _run(stage, launcher, find_weights, cleanup)
         summary = build({"type": "hooks/summary"}, "train")
         with leave_together():
-            job.rows = job.score(together=True)
+            job.score(together=True)
             if get_dist_info()[0] == 0:
-                with use_feature_cache(job.feature_cache):
-                    job.summary = summary.conclude(job)
-                save_record(job)
+                with use_feature_cache(job.setup.feature_cache):
+                    job.report.set_summary(summary.conclude(job))
+                job.save_record()
     return job
 
 
@@ -120,27 +113,27 @@ def train(
     find_weights: FindWeights | None = None,
     trial_step: bool = True,
 ) -> Job:
-    """Train a resolved config in ``work_dir``, after the configs that it starts from.
+    """Train a resolved config in ``work_dir``, after any untrained configs in its ``train.init``.
 
     :func:`train_and_evaluate` also evaluates and draws.
 
     Args:
         cfg: from :func:`registry.config.loader.load_config`.
-        work_dir: gets config.json, log, scalars, curve, panels, last.pth and best.pth.
+        work_dir: receives config.json, the log, scalars, curve and panels, last.pth and best.pth.
         resume: checkpoint to continue from; True or ``"auto"`` for ``work_dir/last.pth``, if any.
         launcher: none, pytorch (torchrun), slurm or mpi.
         device: see :func:`registry.runtime.device.select_device`. It is not stored with the run,
             which can resume on another device.
         find_weights: ``zoo.initial_weights``, if ``train.init`` names an entry or a package.
-        trial_step: first try the config on two items, which explains its mistakes. Of many runs
-            that differ only in their data, one needs this.
+        trial_step: first run one step on two items, to find and explain mistakes in the config.
+            If several runs differ only in their data, one trial step is enough.
 
     Returns:
         The finished job.
 
     Raises:
         ConfigError: the config, the data or the checkpoint is wrong.
-        Interrupted: Ctrl-C; ``work_dir/last.pth`` resumes.
+        Interrupted: after Ctrl-C; the run can resume from ``work_dir/last.pth``.
     """
     work_dir = Path(work_dir)
     stage = Stage(
@@ -152,7 +145,7 @@ def train(
 
 
 def _name_config(cfg: Any) -> str | None:
-    """Return the name of a shipped config, or the file name of a user's."""
+    """Return a shipped config's name, a user config's file name, or None for a resolved config."""
     source = cfg.filename if isinstance(cfg, Config) else cfg
     if not isinstance(source, (str, Path)) or is_resolved(file := Path(source)):
         return None
@@ -160,7 +153,7 @@ def _name_config(cfg: Any) -> str | None:
 
 
 def _resolve(cfg: Any) -> Mapping[str, Any]:
-    """Load a config; a resolved one is checked again, as a program may have added to it."""
+    """Load a config; a resolved one is checked again, as the caller may have modified it."""
     resolved = load_config(cfg)
     check_runner_keys(resolved)
     parse_section(resolved, "train")  # refuses a recipe
@@ -175,7 +168,7 @@ def training_context(
     """Select the device, join the process group and lock the run's folder.
 
     Yields:
-        What is closed at the end, while the folder is still locked.
+        A stack for cleanup callbacks, which run on exit while the folder is still locked.
     """
     with use_device(device):
         init_distributed(launcher)
@@ -191,8 +184,8 @@ def training_context(
 def _run(
     stage: Stage, launcher: str, find_weights: FindWeights | None, cleanup: contextlib.ExitStack
 ) -> Job:
-    """Train a stage, whose folder is locked, after those that it starts from."""
-    find_weights = lru_cache(find_weights) if find_weights else None  # the checks read them too
+    """Train a stage after the stages that give its initial weights; its folder must be locked."""
+    find_weights = lru_cache(find_weights) if find_weights else None  # preflight also calls it
     stages = list_stages(stage)
     try_stages(stages, find_weights)
     train_init_stages(stages, launcher, find_weights)
@@ -214,78 +207,70 @@ def train_init_stages(
 
 
 def _build_job(stage: Stage, find_weights: FindWeights | None) -> Job:
-    """Build the model and the losses of a stage that has been tried; nothing is written."""
-    resume = find_resume_checkpoint(stage.work_dir, stage.resume)
-    job = Job(stage.cfg, stage.work_dir, resume, stage.init_root, find_weights, stage.datasets)
+    """Build the job of a stage that has passed preflight, and print its notes; write nothing."""
+    job = build_job(
+        stage.cfg,
+        stage.work_dir,
+        find_resume_checkpoint(stage.work_dir, stage.resume),
+        init_root=stage.init_root,
+        find_weights=find_weights,
+        datasets=stage.datasets,
+        config_name=stage.name,
+    )
     stage.datasets = None  # so that they are freed with the job
-    if resume is None:
-        job.record.config = stage.name
-    if loaded := get_load_record(stage.cfg):
-        job.record.options = sorted({*job.record.options, *loaded.options})
-    job.warnings = list(map(str, stage.warnings))
     stage.messages += [as_finding(note, "trial_step") for note in stage.warnings]
     differences = find_differences(job.framing, job.datasets)
-    supervision = describe_supervision(job.record.mask_supervision)
-    for note in (*supervision, *differences, *job.init_notes, *describe_trained_losses(job.module)):
+    supervision = describe_supervision(job.report.record.mask_supervision)
+    trained_losses = describe_trained_losses(job.module)
+    for note in (*supervision, *differences, *job.setup.init_notes, *trained_losses):
         stage.say(note)
-    progress = {"every": job.settings.log_every, "folder": str(job.work_dir)}
-    job.progress = build({"type": "hooks/progress", **progress}, "train")
     return job
-
-
-def _prepare_module(job: Job) -> torch.optim.Optimizer:
-    """Put the model on its device, in the form that the settings ask for; return its optimizer."""
-    settings, pipeline = job.settings, job.module.pipeline
-    job.module.to(select_device())
-    if settings.ema is not None:
-        job.ema = WeightAverage(pipeline, settings.ema)
-    if settings.checkpointing:
-        enable_checkpointing(pipeline)
-    return build_optimizer(job.module, settings, job.runner_settings.get("optim_wrapper"))
 
 
 def _train(job: Job, stage: Stage, cleanup: contextlib.ExitStack) -> None:
     """Train in a locked folder; nothing is written there until all checks have passed."""
     cfg, work_dir, settings = job.cfg, job.work_dir, job.settings
-    (rank, world_size), device = get_dist_info(), select_device()
-    cleanup.enter_context(use_stored_threads(job.state, device))
+    rank, world_size = get_dist_info()
+    device = select_device()
+    cleanup.enter_context(use_stored_threads(job.state.pending_checkpoint, device))
     has_checkpoint = (work_dir / "last.pth").is_file()
     inputs = check_training_data(job.datasets, work_dir, stage.command)
-    optimizer = _prepare_module(job)
+    job.state.prepare_module()
+    optimizer = job.state.build_optimizer()
     summary = build({"type": "hooks/summary"}, "train")
     hooks = [
-        summary,  # first: its lines come before the bar
+        summary,  # first, so that it prints before the progress bar appears
         job.progress,
         build({"type": "hooks/panels", "every": settings.panels_every}, "train"),
         build({"type": "hooks/validation", "every": settings.evaluate_every}, "train"),
         *build_hooks(cfg),
     ]
     if rank == 0:
-        for run_dir in (work_dir, *find_init_dirs(cfg, job.init_root).values()):
+        for run_dir in (work_dir, *find_init_dirs(cfg, job.setup.init_root).values()):
             atomic.find_stale_files(run_dir, remove=True)
         for message in stage.messages:
             job.progress.log(message)
-        job.findings += [each for each in stage.messages if isinstance(each, Finding)]
-        summary.check_data(job)  # before the features, which can take longer than training
+        job.report.add_findings(each for each in stage.messages if isinstance(each, Finding))
+        summary.check_data(job)  # before caching features, which can take longer than training
     train_dataset = job.datasets("train")
-    with use_feature_cache(job.feature_cache):
+    with use_feature_cache(job.setup.feature_cache):
         prepare_training_data(job, rank, world_size)
-    if job.resume is None and rank == 0:
-        job._start = copy_start(job.module.pipeline)
-    # images that are augmented anew every time would only fill the disk
-    cache = job.feature_cache if job.data.views else None
+    job.state.record_start_weights()
+    # Without data.views, no augmented image recurs, so caching features would only fill the disk.
+    cache = job.setup.feature_cache if job.data.views else None
     is_cached = bool(cache and cache.stores(device)) and not settings.compile
     parts = (*job.module.modules(), *job.module.transforms, *hooks)
-    job.module.defers_pixels = is_cached and deferred_images.can_defer(parts)
-    cleanup.enter_context(job.feature_cache.keep_in_memory(memory_budget() if cache else 0))
+    if is_cached and deferred_images.can_defer(parts):
+        job.state.defer_pixels()
+    cleanup.enter_context(job.setup.feature_cache.keep_in_memory(memory_budget() if cache else 0))
     with use_feature_cache(cache):
         fill_feature_cache(job, rank, world_size)
     if settings.fsdp and world_size > 1:
-        job.shard()
-        optimizer = build_optimizer(job.module, settings, job.runner_settings.get("optim_wrapper"))
+        job.state.shard()
+        optimizer = job.state.build_optimizer()
     if settings.compile:
         # FSDP frees the parameters between two steps, whereas a CUDA graph keeps their addresses
-        job.module.compile_losses(cuda_graphs=device.type == "cuda" and not job.sharded)
+        job.module.compile_losses(cuda_graphs=device.type == "cuda" and not job.state.sharded)
         # Frees the graphs' memory, and keeps later runs below torch's limit on recompilations.
         cleanup.callback(torch.compiler.reset)
     loader = train_loader(
@@ -299,18 +284,19 @@ def _train(job: Job, stage: Stage, cleanup: contextlib.ExitStack) -> None:
     runner = make_runner(job, optimizer, loader, hooks, world_size)
     if rank == 0:
         provenance.write_record(work_dir, stage.command, inputs)
-        if job.state is None or job.state["iteration"] < settings.iterations:
-            remove_results(work_dir, job.state["iteration"] if job.state else 0)
+        if job.setup.resume is None or job.iteration < settings.iterations:
+            remove_results(work_dir, job.iteration)
         save_config(cfg, work_dir)
-        save_record(job)
+        job.save_record()
     cleanup.push(lambda _, error, __: job.dashboards.close(_exit_status(error)))
     job.dashboards.start(runner.cfg, resuming=has_checkpoint)
     with use_feature_cache(cache), use_cudnn_benchmark(settings.cudnn_benchmark):
         runner.train()
-    job.datasets.replace("train", train_dataset)  # its images are checked for leaks, and drawn
+    # Undo the pipeline's prepare: the leakage check and the figures need the original images.
+    job.datasets.replace("train", train_dataset)
     job.evaluated().eval()  # images are drawn in evaluation mode, also without scores
     if rank == 0 and settings.measure_images:
-        with use_feature_cache(job.feature_cache):
+        with use_feature_cache(job.setup.feature_cache):
             detector = out_of_distribution.fit_ood_detector(
                 job.evaluated(), cfg, dataset=train_dataset
             )

@@ -1,4 +1,7 @@
-"""The stages of a training: the init configs that are not yet trained, and then the config."""
+"""The stages of a training: first the untrained init configs, then the requested config.
+
+An init config is a config that ``train.init`` names as a source of initial weights.
+"""
 
 import hashlib
 import json
@@ -28,15 +31,16 @@ class Stage:
 
     Attributes:
         cfg, work_dir, init_root, resume, command, trial_step: as for ``registry.train``.
-        name: that of its config, if that was read from its file.
-        draws: it ends by drawing its results.
-        prefix: of its keys in ``--cfg-options``, such as ``origins.NAME.``.
-        find_dir: returns the folder of an init config, which another run may have taken since.
-        is_new: it has no checkpoint to continue from.
-        pending: the folders of its init configs that are still to be trained, by name.
-        datasets: those that its trial has built, if it is the next to train.
-        warnings: those of its trial.
-        messages: lines for its log, which is written only once all checks have passed.
+        name: the name of the config; None unless it was read from a file.
+        draws: whether the run ends by drawing its results.
+        prefix: the prefix of the config's keys in ``--cfg-options``, such as ``origins.NAME.``.
+        find_dir: for an init config, chooses the folder again just before training, since another
+            run may have taken the planned one.
+        is_new: whether there is no checkpoint to resume from.
+        pending: the folders of the stage's init configs that are still to be trained, by name.
+        datasets: the datasets that preflight has built; kept only for the first stage.
+        warnings: the warnings of the trial step.
+        messages: lines for the log, which is written only once all checks have passed.
     """
 
     cfg: Config
@@ -65,7 +69,7 @@ def list_stages(stage: Stage, planned: dict[Path, Config] | None = None) -> list
     """Return the stages in the order of their training; the last one is ``stage``.
 
     Args:
-        stage: the one that was asked for.
+        stage: the requested stage.
         planned: the configs of the stages that are listed already, by folder.
 
     Raises:
@@ -74,7 +78,7 @@ def list_stages(stage: Stage, planned: dict[Path, Config] | None = None) -> list
     planned = {} if planned is None else planned
     planned[stage.work_dir] = stage.cfg
     file = find_resume_checkpoint(stage.work_dir, stage.resume)
-    if not (stage.work_dir / "last.pth").is_file():  # any run may go on, if its config fits
+    if not (stage.work_dir / "last.pth").is_file():  # any command may resume a matching run
         provenance.check_owner(stage.work_dir, stage.command, "--work-dir")
     if file is not None and not is_recipe(stage.cfg):  # a checkpoint replaces the initial weights
         stage.is_new = False
@@ -83,7 +87,7 @@ def list_stages(stage: Stage, planned: dict[Path, Config] | None = None) -> list
     pending = untrained_init_configs(stage.cfg, stage.work_dir, stage.init_root, planned)
     for name, folder, init_cfg in pending:
         stage.pending[name] = folder
-        if folder in planned:  # another stage starts from it too
+        if folder in planned:  # already listed for another stage
             continue
         if folder.name != name:
             stage.say(f"train.init: {folder.with_name(name)} has other settings, and is kept")
@@ -109,8 +113,8 @@ def untrained_init_configs(
 def find_init_dirs(cfg: Config, init_root: Path) -> dict[str, Path]:
     """Return the folder of each init config that ``cfg`` holds, by name.
 
-    It is ``init_root/NAME``. If that has a run with other settings, a digest of the settings is
-    appended, so that each variant finds its own run again.
+    The folder is ``init_root/NAME``. If it holds a run with different settings, a digest of the
+    settings is appended to the name, so that each variant finds its own run again.
     """
     init_configs = get_init_configs(cfg).items()
     return {name: _find_init_dir(name, each, init_root, {}) for name, each in init_configs}
@@ -119,7 +123,7 @@ def find_init_dirs(cfg: Config, init_root: Path) -> dict[str, Path]:
 def _find_init_dir(name: str, cfg: Config, root: Path, planned: Mapping[Path, Config]) -> Path:
     plain = root / name
     own = root / f"{name}-{digest_settings(cfg)}"
-    # A folder is known by its config: a digest changes when the library gains a setting.
+    # Compare the stored configs, not the names: a digest changes when the library gains a setting.
     for folder in (own, *sorted(root.glob(f"{name}-{'[0-9a-f]' * DIGEST_LENGTH}"))):
         if holds_run_of(folder, cfg):
             return folder
@@ -140,7 +144,7 @@ def _read_config(folder: Path) -> Config | None:
 
 
 def digest_settings(cfg: Config) -> str:
-    """Return a short text that two configs share if they give the same weights."""
+    """Return a short hash that is equal for configs that train the same weights."""
     earlier = [digest_settings(init_cfg) for init_cfg in get_init_configs(cfg).values()]
     text = json.dumps([relevant_values(cfg, whole_run=True), earlier], sort_keys=True)
     return hashlib.sha256(text.encode()).hexdigest()[:DIGEST_LENGTH]

@@ -23,7 +23,7 @@ from registry.training.step_counter import find_step_buffers
 
 
 class _IdentityPreprocessor(nn.Module):
-    """The preprocessor that mmengine's wrapper calls; ours is inside ``TrainModule.forward``."""
+    """A no-op for mmengine's wrapper to call; ``TrainModule.forward`` does the preprocessing."""
 
     def forward(self, data: Any, training: bool = False) -> Any:
         return data
@@ -39,8 +39,9 @@ class TrainModule(BaseModel):  # type: ignore[misc]
 
     Attributes:
         notes: a warning for each loss in which a network has been frozen.
-        defers_pixels: compute an image only if something reads it; cached features do not.
-        uses_cuda_graphs: whether :meth:`compile_losses` has turned them on.
+        defers_pixels: whether the transforms compute an image only when its pixels are read, which
+            a backbone with cached features does not do.
+        uses_cuda_graphs: whether :meth:`compile_losses` has enabled CUDA graphs.
     """
 
     defers_pixels = False
@@ -60,13 +61,15 @@ class TrainModule(BaseModel):  # type: ignore[misc]
     def forward(self, mode: str = "loss", **arrays: Any) -> dict[str, Tensor]:
         """Return the losses of one collated batch, and errors that are logged but not minimised.
 
-        These are ``pixel_error``, the mean absolute difference between render and target, colours
-        in [0, 1]; and ``undivided_NAME`` for a loss that is divided by its own running mean.
+        The losses are named ``loss_NAME``. ``pixel_error`` is the mean absolute difference between
+        render and target, with colours in [0, 1]. For a loss that is normalised by its running
+        mean, ``undivided_NAME`` is the value before normalisation.
         """
         device = next(self.pipeline.parameters()).device
         amp = torch.is_autocast_enabled(device.type)
-        # Splines in bfloat16 are off by a pixel. And if autocast were on when a compiled function
-        # is entered, the backward pass of its float32 parts would be compiled under autocast too.
+        # Autocast is off here for two reasons. Thin-plate splines in bfloat16 are off by a pixel.
+        # And if it were on when a compiled function is entered, the backward pass of that
+        # function's float32 parts would be compiled under autocast too.
         with torch.autocast(device.type, enabled=False):
             batch: Batch = to_batch(arrays, device, self.transforms, defers=self.defers_pixels)
             if self._compiled_losses is None:
@@ -114,13 +117,13 @@ class TrainModule(BaseModel):  # type: ignore[misc]
         return values
 
     def compile_losses(self, *, cuda_graphs: bool, **options: Any) -> None:
-        """Let ``forward`` run the pipeline and the losses as one function of ``torch.compile``.
+        """Compile the pipeline and the losses with ``torch.compile``, for use in ``forward``.
 
         The batch transforms stay outside, since they draw their random numbers on the host.
 
         Args:
             cuda_graphs: replay the compiled forward and backward passes as CUDA graphs, which
-                spares the host the launch of each kernel.
+                saves the overhead of launching each kernel.
             options: further arguments of ``torch.compile``.
         """
         self.uses_cuda_graphs = cuda_graphs
@@ -171,16 +174,16 @@ def _freeze_evaluating_networks(losses: Mapping[str, nn.Module]) -> Iterator[str
 
 
 class ClippingOptimWrapper(OptimWrapper):  # type: ignore[misc]
-    """The optimizer's step after clipping, and bfloat16 autocast on any device.
+    """An optimizer wrapper with gradient clipping, and bfloat16 autocast on any device.
 
     Args:
         optimizer: with the parameter groups of a pipeline.
         clip: maximum gradient norm; None for no clipping. A group's own ``clip`` overrides it.
         amp: autocast, if the device has native bfloat16.
         clip_each: clip each tensor instead of each parameter group.
-        clip_largest: the norm is the largest absolute entry.
-        micro_batches: number of losses whose gradients are averaged for one step.
-        clip_grad: mmengine's clipping of all groups together, after ours.
+        clip_largest: use the infinity norm instead of the L2 norm.
+        micro_batches: number of micro-batches whose gradients are averaged for one step.
+        clip_grad: mmengine's clipping over all groups together, applied after ``clip``.
     """
 
     def __init__(
@@ -196,7 +199,9 @@ class ClippingOptimWrapper(OptimWrapper):  # type: ignore[misc]
         super().__init__(optimizer, micro_batches, dict(clip_grad) if clip_grad else None)
         self.micro_batches = micro_batches
         self.norm_type = math.inf if clip_largest else 2.0
-        self.clip, self.amp, self.clip_each = clip, amp, clip_each
+        self.clip = clip
+        self.clip_each = clip_each
+        self.amp = amp
         self.finite_check = FiniteCheck()
 
     def initialize_count_status(self, *_: Any) -> None:
@@ -216,7 +221,7 @@ class ClippingOptimWrapper(OptimWrapper):  # type: ignore[misc]
         Raises:
             FloatingPointError: a gradient is not finite; the weights are unchanged.
         """
-        # paramwise_cfg divides a group of the pipeline, which is still clipped as one
+        # paramwise_cfg may split a parameter group; its parts share a name and are clipped together
         for _, parts in groupby(self.optimizer.param_groups, lambda g: g.get("name", id(g))):
             group, *others = parts
             params = [p for g in (group, *others) for p in g["params"] if p.grad is not None]
@@ -250,7 +255,7 @@ def build_optim_wrapper(
     clip_grad = (optim_wrapper or {}).get("clip_grad")
     try:
         wrapper = ClippingOptimWrapper(optimizer, *options, settings.micro_batches, clip_grad)
-        if clip_grad:  # its arguments are first read in a step
+        if clip_grad:  # try it now, since mmengine first reads its arguments in a step
             probe = torch.zeros(1, requires_grad=True)
             probe.grad = torch.zeros(1)
             wrapper.clip_func([probe], **wrapper.clip_grad_kwargs)
@@ -263,7 +268,7 @@ def build_optim_wrapper(
 
 
 def defer_finite_check(module: TrainModule, optim_wrapper: ClippingOptimWrapper) -> FiniteCheck:
-    """Keep steps on a GPU from waiting for their check; the caller must ``read`` the result."""
+    """Defer the finite checks to avoid a GPU sync per step; the caller must ``read`` the result."""
     module.finite_check = optim_wrapper.finite_check = FiniteCheck(deferred=True)
     return module.finite_check
 
@@ -277,7 +282,8 @@ def run_train_step(
         model: a :class:`TrainModule`, or mmengine's wrapper of one.
         data: a collated batch.
     """
-    count, logs = optim_wrapper.micro_batches, []
+    count = optim_wrapper.micro_batches
+    logs = []
     buffers = find_step_buffers(model) if count > 1 else []
     starts = [buffer.clone() for buffer in buffers]
     for index in range(count):
@@ -300,18 +306,18 @@ def _copy_gradients(model: nn.Module) -> None:
 
 
 class FiniteCheck:
-    """Raises an error for numbers that are not finite: at once, or when they are read later.
+    """Raises an error for NaN or infinite values, either at once or deferred.
 
-    Reading a number makes the host wait for the GPU, which then idles until the host has queued
+    Reading a value synchronises the host with the GPU, which then idles until the host has queued
     more work. So the training loop reads only when it logs or saves.
 
     Args:
-        deferred: leave the numbers of a CUDA device there until :meth:`read`.
+        deferred: keep the results for CUDA tensors on the device until :meth:`read`.
 
     Attributes:
-        failed: None, or a scalar on that device: 1 if an unread number is not finite, else 0. The
-            optimizer then skips its steps.
-        iteration: the current one, which the error names; None for none.
+        failed: None, or a scalar on the GPU: 1 if an unread value is not finite, else 0. While it
+            is 1, the optimizer skips its steps.
+        iteration: the current iteration, for the error message; None to leave it out.
     """
 
     def __init__(self, *, deferred: bool = False) -> None:
@@ -321,7 +327,7 @@ class FiniteCheck:
         self._unread: list[tuple[int | None, str, list[str], Tensor]] = []
 
     def require(self, values: Mapping[str, Tensor], advice: str) -> None:
-        """Check scalars, by the names that the error gives them.
+        """Check that scalars are finite; the error message has their keys and ``advice``.
 
         Raises:
             FloatingPointError: one is not finite, unless the check is deferred.
@@ -336,10 +342,10 @@ class FiniteCheck:
         self.failed = failed if self.failed is None else self.failed.maximum(failed)
 
     def read(self) -> None:
-        """Wait for the device, and check the numbers that were left there.
+        """Synchronise with the device, and evaluate the deferred checks.
 
         Raises:
-            FloatingPointError: for the first that were not finite.
+            FloatingPointError: for the earliest check that failed.
         """
         unread, failed = self._unread, self.failed
         self._unread, self.failed = [], None

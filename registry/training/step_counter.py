@@ -11,10 +11,10 @@ from registry.typecheck import is_shipped
 class StepCounter(nn.Module):
     """A module that adds 1 to ``done`` whenever it is called in training.
 
-    It counts after ``forward``, which thus sees 0 in the first call. If ``forward`` itself changes
-    ``done``, that value holds. The runner sets the count back between the micro-batches of one
-    step, so a schedule does not depend on ``train.micro_batches``. A component names its arguments
-    that count steps in ``schedule_arguments``, so that they scale with ``train.iterations``.
+    The count is incremented after ``forward``, which therefore sees 0 in the first call. If
+    ``forward`` itself changes ``done``, its value is kept. The count advances once per optimizer
+    step, so a schedule does not depend on ``train.micro_batches``. List the constructor arguments
+    that are measured in steps in ``schedule_arguments``, so they scale with ``train.iterations``.
 
     Attributes:
         done: the count, a scalar. It is saved, so that a run resumes exactly.
@@ -27,7 +27,7 @@ class StepCounter(nn.Module):
         self.register_buffer("done", torch.tensor(0))
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
-        if not self.training or is_shipped(type(self)):  # ours count in forward
+        if not self.training or is_shipped(type(self)):  # built-in modules count in forward
             return super().__call__(*args, **kwargs)
         count = self.done
         self.done = count.clone()  # the backward pass may need the value that forward saw

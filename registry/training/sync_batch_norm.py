@@ -1,7 +1,7 @@
 """Batch norm over the batches of all processes, on GPUs and on CPUs.
 
-torch's ``SyncBatchNorm`` needs a GPU, and makes the host wait for it in each layer, to leave out
-the processes without items. Here every process has items, so no number is read on the host.
+torch's ``SyncBatchNorm`` needs a GPU, and synchronises with the host in each layer in order to skip
+processes with empty batches. No batch is empty here, so this version needs no host sync.
 """
 
 from collections.abc import Iterator
@@ -32,7 +32,7 @@ def find_batch_norms(model: nn.Module) -> Iterator[_BatchNorm]:
 
 
 def can_synchronize(layer: _BatchNorm) -> bool:
-    """Return whether it is known what a layer computes, so that it can be synchronised."""
+    """Return whether a layer has a known ``forward``, which a synchronised one can replace."""
     if type(layer).forward in (_BatchNorm.forward, nn.SyncBatchNorm.forward):
         return getattr(layer, "process_group", None) is None
     from timm.layers.norm_act import BatchNormAct2d  # slow to import
@@ -68,7 +68,8 @@ def _measure(x: Tensor) -> tuple[Tensor, Tensor, Tensor]:
     x = x.to(torch.promote_types(x.dtype, torch.float32))
     variance, mean = torch.var_mean(x, dim=[0, *range(2, x.ndim)], correction=0)
     count = torch.full_like(mean, x.numel() // x.shape[1])
-    # Each process fills its own row, since a sum of squares would cancel where the mean is large.
+    # Exchange each process's mean and variance, in a row of its own. Reducing sums of squares
+    # instead would suffer catastrophic cancellation where the mean is large.
     rows = mean.new_zeros(dist.get_world_size(), 3, len(mean))
     rows[dist.get_rank()] = torch.stack((mean, variance, count))
     dist.all_reduce(rows)
@@ -80,9 +81,9 @@ def _measure(x: Tensor) -> tuple[Tensor, Tensor, Tensor]:
 
 
 class _Normalize(torch.autograd.Function):
-    """Batch norm with given statistics, and with the gradient that passes through them.
+    """Batch norm with precomputed statistics, whose backward pass also differentiates them.
 
-    Like torch's own, it keeps no activation but its input.
+    Like torch's batch norm, it saves only its input activation for the backward pass.
     """
 
     @staticmethod
@@ -114,7 +115,7 @@ class _Normalize(torch.autograd.Function):
         )
         sums = torch.stack((grad_weight, grad_bias))
         dist.all_reduce(sums)
-        # What passes through the statistics is an affine function of the normalised input.
+        # The gradient through the statistics is an affine function of the normalised input.
         slope, offset = (sums * (weight * inverse_std / count)).unbind()
         indirect = F.batch_norm(x, mean, variance, slope, offset, eps=ctx.eps)
         # The parameters get this process's gradients, which DDP averages like all others.

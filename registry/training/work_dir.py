@@ -47,11 +47,11 @@ def parse_resume(resume: bool | PathLike | None) -> str | None:
 
 @contextlib.contextmanager
 def lock_work_dir(work_dir: Path) -> Iterator[None]:
-    """Claim a run's folder; the first process holds the claim for all.
+    """Lock a run's folder. The first process holds the lock, and all processes raise its errors.
 
     Raises:
-        ConfigError: another run is writing there; in all processes.
-        OSError: the folder cannot be written; in all processes.
+        ConfigError: another run is writing there.
+        OSError: the folder is not writable.
     """
     rank, world_size = get_dist_info()
     errors: list[Exception | None] = [None]
@@ -85,7 +85,7 @@ def find_resume_checkpoint(work_dir: Path, resume: str | Path | None) -> Path | 
             )
         return None
     start = Path(resume)
-    if not start.exists() and not start.suffix:  # such as "latest", by which other tools resume
+    if not start.exists() and not start.suffix:  # such as "latest", a keyword of other tools
         raise ConfigError(
             f"there is no checkpoint '{start}'. To continue the run in {work_dir}, use --resume "
             "alone."
@@ -99,7 +99,7 @@ def find_resume_checkpoint(work_dir: Path, resume: str | Path | None) -> Path | 
 
 
 def remove_results(work_dir: Path, iteration: int | None = None) -> None:
-    """Delete what describes a run's weights, before training goes on from an iteration."""
+    """Delete the results that further training outdates, and the panels after ``iteration``."""
     for panel in work_dir.glob("panels/*.png"):
         if iteration is not None and panel.stem.isdecimal() and int(panel.stem) > iteration:
             panel.unlink()

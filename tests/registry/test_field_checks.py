@@ -203,8 +203,8 @@ def test_a_metric_that_lacks_its_part_is_left_out_before_the_first_step(name, fi
     cfg["evaluate"]["metrics"] = {"some": {"type": name}}
     cfg["data"]["fit"] = cfg["data"]["test"]
     job = start_job(cfg, tmp_path / "run")
-    assert job.left_out == [f"no some: this model has no {field}"]
-    assert not job.scored
+    assert job.setup.left_out == (f"no some: this model has no {field}",)
+    assert not job.setup.scored
 
 
 # protocols themselves

@@ -20,7 +20,7 @@ import torch
 import zoo
 from registry import ConfigError, load_config
 from registry.io import checkpoint
-from registry.training.job import Job
+from registry.training.job_builder import build_job
 from registry.training.runner import train
 from tests.support.tiny.checkpointed_run import CONFIG
 from zoo.errors import ZooError
@@ -306,7 +306,7 @@ def test_150_malformed_checkpoints_load_or_are_refused(run, state, tmp_path, mon
         buffer = io.BytesIO()
         torch.save(bad, buffer)
         file.write_bytes(buffer.getvalue())
-        uses = [lambda: zoo.load(str(file)), lambda: Job(cfg, work, file)]
+        uses = [lambda: zoo.load(str(file)), lambda: build_job(cfg, work, file)]
         if number % 10 == 0:
             uses.append(lambda: score(str(file)))
             uses.append(lambda: zoo.load(str(work)))

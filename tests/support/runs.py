@@ -9,6 +9,7 @@ from pathlib import Path
 
 from registry import load_config
 from registry.training.job import Job
+from registry.training.job_builder import build_job
 from registry.training.stages import Stage, list_stages
 from registry.training.trial.dry_run import dry_run
 from registry.training.trial.preflight import try_stages
@@ -186,4 +187,4 @@ def check_inputs(cfg, work_dir, resuming):
 def start_job(cfg, work_dir: Path) -> Job:
     """Do what a new run does before it writes anything: take the trial step, and build its job."""
     dry_run(cfg)
-    return Job(cfg, work_dir)
+    return build_job(cfg, work_dir)

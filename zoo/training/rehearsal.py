@@ -246,7 +246,7 @@ def describe_scoring_memory(job: Job, cfg: Mapping[str, Any]) -> str:
         )
         verb = "is missing, and assumed to have"
     rehearsed = _scored_frames(job.cfg, _count_frames(job.datasets))
-    growth = estimate_growth(job.metrics.values(), rehearsed, frames)
+    growth = estimate_growth(job.report.metrics.values(), rehearsed, frames)
     counts = " and ".join(f"{count:,} {split} frames" for split, count in frames.items())
     peak = peak_memory()
     need = f"about {(peak + growth) / 1e9:.1f} GB of memory{'' if peak else ' beside the model'}"

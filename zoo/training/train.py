@@ -127,7 +127,7 @@ def _describe_job(job: Job) -> TrainResult:
         job.work_dir,
         job.iteration,
         Scores(job.rows),
-        tuple(job.findings),
+        job.findings,
         job.summary.removesuffix("\n".join(commands)),
         next_commands=commands,
     )

@@ -1,4 +1,4 @@
-"""The hooks that a config adds: ours, mmengine's and a user's."""
+"""Build the hooks that a config lists (built-in, mmengine's or a user's), and save their state."""
 
 import io
 import json
@@ -47,7 +47,7 @@ def hook_nodes(cfg: Mapping[str, Any]) -> list[tuple[str, Mapping[str, Any]]]:
     return [(f"train.hooks[{index}]", node) for index, node in enumerate(own)] + [
         (f"custom_hooks[{index}]", node)
         for index, node in enumerate(runner_settings(cfg).get("custom_hooks", ()))
-        if node["type"] != "EMAHook"  # that one stands for train.ema
+        if node["type"] != "EMAHook"  # it is translated to train.ema
     ]
 
 
@@ -92,7 +92,7 @@ def _build_hook(node: Mapping[str, Any], path: str, cfg: Mapping[str, Any]) -> A
 
 
 def _check_supported(cls: Any, name: str, path: str) -> None:
-    """Raise ConfigError for a hook that needs another loop, or does the work of ours."""
+    """Raise ConfigError for a hook that needs mmengine's loops, or duplicates our loop's work."""
     if not (isinstance(cls, type) and issubclass(cls, Hook)):
         return
     for base, reason in UNSUPPORTED_HOOKS.items():

@@ -1,4 +1,4 @@
-"""Adapters of mmengine's backends, which upload no code, resume, and tell how a run has ended."""
+"""Adapters that make mmengine's backends resume runs, report the exit status and upload no code."""
 
 import os
 from collections.abc import Mapping
@@ -32,9 +32,10 @@ PACKAGES = {
     "DVCLiveVisBackend": "dvclive",
     "AimVisBackend": "aim",
 }
-# mmengine's default is every Python file in the run's folder and, for ClearML, every checkpoint.
+# The files to upload. By default, mmengine would upload every Python file in the run's folder and,
+# for ClearML, every checkpoint.
 ARTIFACTS = ("config.json", "metrics.json")
-# What W&B would collect besides: setting -> our value, and the variable by which a user chooses.
+# Disables W&B's extra data collection: setting -> (value, environment variable that overrides it).
 WANDB_SETTINGS = {
     "save_code": (False, "WANDB_SAVE_CODE"),
     "disable_git": (True, "WANDB_DISABLE_GIT"),
@@ -54,7 +55,7 @@ class Dashboard:
         self.backend = backend
 
     def start(self, cfg: Config | None, run_id: str | None) -> str | None:
-        """Log the config in a new run, or in that of ``run_id``; return its id if it has one."""
+        """Start a run or resume ``run_id``, and log the config; return the run's id, if any."""
         if cfg is not None:
             self.backend.add_config(cfg)
         return None
@@ -73,7 +74,7 @@ class Dashboard:
 
 
 class _Wandb(Dashboard):
-    """mmengine's backend drops the step, and its ``add_config`` uploads the current folder."""
+    """Adapts mmengine's W&B backend, which drops the step and uploads the current folder."""
 
     def start(self, cfg: Any, run_id: str | None) -> str | None:
         os.environ.setdefault("WANDB_ERROR_REPORTING", "false")  # it has no other switch
@@ -115,7 +116,7 @@ class _Mlflow(Dashboard):
         if not (run_id and mlflow.active_run() is None and self._reopen(mlflow, run_id)):
             backend.add_config(cfg)
         else:
-            # MLflow never lets a parameter change, so what differs now becomes a tag
+            # MLflow never lets a parameter change, so changed settings are logged as tags
             keys = backend._tracked_config_keys or cfg
             params = backend._flatten({key: cfg.to_dict()[key] for key in keys})
             params |= backend._params or {}
@@ -140,7 +141,7 @@ class _Mlflow(Dashboard):
         return True
 
     def add_image(self, name: str, image: Any, iteration: int) -> None:
-        # mmengine's backend takes the name for that of a file, and drops the step
+        # mmengine's backend uses the name as a file name, and drops the step
         super().add_image(f"{name}/{iteration:07d}.png", image, iteration)
 
     def close(self, status: Status) -> None:
@@ -149,7 +150,7 @@ class _Mlflow(Dashboard):
         for name in ARTIFACTS if run is not None else ():
             if (file := Path(self.backend.cfg.work_dir, name)).is_file():
                 mlflow.log_artifact(str(file))
-        super().close(status)  # always as FINISHED
+        super().close(status)  # mmengine always reports FINISHED
         if run is not None and status != "FINISHED":
             mlflow.MlflowClient().set_terminated(run.info.run_id, status)
 
@@ -170,9 +171,9 @@ def build_dashboard(node: Any, path: str, folder: Path) -> Dashboard:
         node |= _default_mlflow_store(Path(node["save_dir"]).absolute(), node)
     backend = build_class(VISBACKENDS, node, path)
     if isinstance(backend, (MLflowVisBackend, ClearMLVisBackend)) and "artifact_suffix" not in node:
-        # that of MLflow also searches the subfolders, and so would find its own copies
+        # MLflow's backend also searches the subfolders, and so would upload its own copies again
         backend._artifact_suffix = ARTIFACTS if isinstance(backend, ClearMLVisBackend) else ()
-    # their clients upload the script, and what is not committed in its repository
+    # By default, ClearML and Neptune upload the script and its repository's uncommitted changes.
     if isinstance(backend, ClearMLVisBackend):
         ours = {"auto_connect_frameworks": {"detect_repository": False, "pytorch": False}}
         backend._init_kwargs = ours | (backend._init_kwargs or {})
@@ -184,7 +185,7 @@ def build_dashboard(node: Any, path: str, folder: Path) -> Dashboard:
 
 
 def _default_mlflow_store(folder: Path, node: Mapping[str, Any]) -> dict[str, str]:
-    """Return a database in the folder; current MLflow refuses mmengine's default, plain files."""
+    """Return the arguments for a SQLite store, as MLflow refuses mmengine's default file store."""
     if uri := os.environ.get("MLFLOW_TRACKING_URI"):
         return {"tracking_uri": uri}
     if os.environ.get("MLFLOW_ALLOW_FILE_STORE", "").lower() in ("1", "true"):

@@ -19,7 +19,7 @@ from registry.training.engine.dashboard_backends import Dashboard, Status, build
 from registry.training.engine.mmengine_classes import find_class
 
 FOLDER = "vis_data"  # in the run's folder, as mmengine names it
-RUN_IDS_FILE = "dashboards.json"  # backend -> the id by which a resumed run continues there
+RUN_IDS_FILE = "dashboards.json"  # maps each backend to its run id, for resuming
 
 
 class Dashboards:
@@ -51,14 +51,14 @@ class Dashboards:
         if not node and find_spec("tensorboard"):
             backend = TensorboardVisBackend(str(work_dir / "tensorboard"))
             self._dashboards["tensorboard"] = Dashboard(backend)
-        self._logs_config = bool(node)  # formatting it takes a second
+        self._logs_config = bool(node)  # formatting the config takes a second
 
     def build_visualizer(self, name: str) -> Any:
         """Return mmengine's ``Visualizer`` over the same backends, for hooks that draw or log."""
         cls = find_class(VISUALIZERS, self._node, "visualizer")
         arguments = {key: value for key, value in self._node.items() if key != "type"}
         name = arguments.pop("name", name)
-        cls._instance_dict.pop(name, None)  # that of an earlier run in this process
+        cls._instance_dict.pop(name, None)  # left by an earlier run in this process
         visualizer = cls.get_instance(name, **{**arguments, "vis_backends": None})
         backends = {key: dashboard.backend for key, dashboard in self._dashboards.items()}
         visualizer._vis_backends = backends if get_rank() == 0 else {}
@@ -72,7 +72,7 @@ class Dashboards:
         """
         run_ids: dict[str, str] = {}
         if resuming:
-            with suppress(OSError, ValueError, TypeError):  # then they begin new ones
+            with suppress(OSError, ValueError, TypeError):  # the backends then start new runs
                 run_ids = dict(json.loads(self._run_ids_file.read_bytes()))
         for name, dashboard in self._dashboards.items() if get_rank() == 0 else ():
             problem = f"visualizer: {name} cannot start"

@@ -1,4 +1,4 @@
-"""mmengine's ``EarlyStoppingHook`` on our metrics: its checks, and its state in a checkpoint."""
+"""Validate the config of mmengine's ``EarlyStoppingHook``, and save and restore its state."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -16,7 +16,7 @@ def metric_rule(node: Node, cfg: Mapping[str, Any], path: str) -> str:
     """Return ``greater`` or ``less``: the direction in which the metric of a hook improves.
 
     Raises:
-        ConfigError: the hook at ``path`` cannot monitor it, or has the other rule.
+        ConfigError: the hook at ``path`` cannot monitor the metric, or has the opposite rule.
     """
     if parse_section(cfg, "data").val is None or not parse_section(cfg, "train").evaluate_every:
         raise ConfigError(f"{path}: early stopping needs data.val and train.evaluate_every.")
@@ -35,23 +35,23 @@ def metric_rule(node: Node, cfg: Mapping[str, Any], path: str) -> str:
 
 
 def save_state(runner: Any) -> list[list[Any]]:
-    """Return the state of each such hook, which mmengine's does not save."""
+    """Return the state of each early stopping hook, which mmengine does not save."""
     stopped = runner.train_loop.stop_training
     return [[hook.wait_count, float(hook.best_score), stopped] for hook in _hooks(runner)]
 
 
 def load_state(runner: Any, states: Sequence[Sequence[Any]], saved_nodes: Sequence[Node]) -> None:
-    """Restore what :func:`save_state` has returned; a changed hook lets a stopped run go on.
+    """Restore the hooks' states. A run that stopped early continues only if its hook has changed.
 
     Args:
-        runner: its hooks know their config as ``node``.
-        states: from the checkpoint.
+        runner: the runner, whose early stopping hooks have their config in the attribute ``node``.
+        states: the result of :func:`save_state`, from the checkpoint.
         saved_nodes: all hooks of the config in the checkpoint.
     """
     for hook, (wait_count, best_score, stopped) in zip(_hooks(runner), states):
         node = getattr(hook, "node", {})
         same = [old for old in saved_nodes if _agree(old, node, "type", "monitor", "rule")]
-        if not same:  # its best score is of something else
+        if not same:  # the saved best score belongs to another metric or rule
             continue
         hook.wait_count, hook.best_score = wait_count, best_score
         keys = {*node, *same[0]} - {"patience", "priority"}

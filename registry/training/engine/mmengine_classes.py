@@ -1,4 +1,4 @@
-"""Build what is in mmengine's own registries, by registered names only and with clear errors."""
+"""Build classes from mmengine's registries, by registered names only and with clear errors."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -19,7 +19,7 @@ def registered_classes(registry: Registry) -> dict[str, Any]:
 def find_class(registry: Registry, node: Any, path: str) -> Any:
     """Return the class that a node names, and check the names of its arguments.
 
-    ``registry.get`` would also import any dotted path, and so run code that a saved config names.
+    This avoids ``registry.get``, which imports any dotted path, so a saved config could run code.
 
     Raises:
         ConfigError: the class or one of the arguments is unknown.

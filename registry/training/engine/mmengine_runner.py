@@ -50,25 +50,26 @@ def wrap_distributed(
 
 
 class _QuietRunner(Runner):  # type: ignore[misc]
-    """mmengine's Runner without its dumps: the resolved config is already saved as JSON.
+    """mmengine's Runner without its dumps of config and environment; config.json replaces them.
 
-    It gets a visualizer only for a user's hooks, because that imports matplotlib.
+    A visualizer is added only when a user's hooks may need one, because it imports matplotlib.
     """
 
     def setup_env(self, env_cfg: Any) -> None:
-        # mmengine's sets the start method, OpenCV's threads and variables for the whole process
+        # The base method would change the multiprocessing start method, OpenCV's thread count and
+        # environment variables for the whole process.
         self._rank, self._world_size = get_dist_info()
         self._timestamp = time.strftime("%Y%m%d_%H%M%S")
 
     def build_logger(self, log_level: int | str = "INFO", **_: Any) -> Any:
-        # without a file, which would repeat log.txt and stay open
+        # no log file, since it would duplicate log.txt and stay open
         return MMLogger.get_instance(self._experiment_name, log_level=log_level)
 
     def build_visualizer(self, visualizer: Any = None) -> Any:
         return SimpleNamespace(add_config=lambda cfg: None)
 
     def wrap_model(self, model_wrapper_cfg: Any, model: Any) -> Any:
-        # replaces mmengine's, which moves the model to a device of its own choice (MPS on a Mac)
+        # the base method would move the model to a device of its own choice (MPS on a Mac)
         if not self.distributed or not model_wrapper_cfg:  # a sharded model needs no wrapper
             return model
         return wrap_distributed(
@@ -79,7 +80,7 @@ class _QuietRunner(Runner):  # type: ignore[misc]
 
     def _init_model_weights(self) -> None:
         # mmengine broadcasts the first process's weights, which would overwrite the other shards
-        if not self.job.sharded:
+        if not self.job.state.sharded:
             super()._init_model_weights()
 
     def dump_config(self) -> None:
@@ -90,7 +91,7 @@ class _QuietRunner(Runner):  # type: ignore[misc]
 
 
 class _LogHandler(logging.StreamHandler):  # type: ignore[type-arg]
-    """Sends what hooks tell ``runner.logger`` to the terminal and to ``log.txt``."""
+    """Forwards the messages of ``runner.logger`` to the terminal and to ``log.txt``."""
 
     def __init__(self, progress: Any) -> None:
         super().__init__()
@@ -98,7 +99,7 @@ class _LogHandler(logging.StreamHandler):  # type: ignore[type-arg]
         self.progress = progress
 
     def emit(self, record: logging.LogRecord) -> None:
-        # mmengine's backend for MLflow says this of a local database too
+        # mmengine's MLflow backend asks for a running server even if it uses a local database
         if get_dist_info()[0] == 0 and "mlflow server is running" not in record.getMessage():
             self.progress.say(record.getMessage())
 
@@ -109,10 +110,13 @@ def make_runner(
     """Return mmengine's Runner around a job; hooks find the job as ``runner.job``."""
     settings = job.settings
     wrapper = {"type": "MMDistributedDataParallel"}
-    cfg = {key: job.cfg[key] for key in SECTION_NAMES if key in job.cfg} | job.runner_settings
-    cfg |= {"work_dir": str(job.work_dir), "model_wrapper_cfg": None if job.sharded else wrapper}
+    cfg = {key: job.cfg[key] for key in SECTION_NAMES if key in job.cfg} | job.setup.runner_settings
+    cfg |= {
+        "work_dir": str(job.work_dir),
+        "model_wrapper_cfg": None if job.state.sharded else wrapper,
+    }
     cfg["sync_bn"] = settings.sync_batch_norm  # wrap_model reads it if there are several processes
-    if world_size > 1 and not job.sharded and not cfg.get("find_unused_parameters"):
+    if world_size > 1 and not job.state.sharded and not cfg.get("find_unused_parameters"):
         answers = all_gather_object(has_unused_parameters(job.cfg, job.datasets))
         cfg["find_unused_parameters"] = any(answers)
 
@@ -121,10 +125,10 @@ def make_runner(
         return TrainLoop(runner, dataloader, job)
 
     removed_hooks = ["sampler_seed", "logger", "checkpoint"]
-    has_custom_hooks = bool(job.runner_settings.get("custom_hooks"))
-    if not has_custom_hooks:  # these fill the message hub, and make a GPU wait in every step
+    has_custom_hooks = bool(job.setup.runner_settings.get("custom_hooks"))
+    if not has_custom_hooks:  # these only fill the message hub, at a GPU sync per step
         removed_hooks += ["runtime_info", "timer"]
-    # mmengine makes a folder for its log
+    # mmengine always creates a log folder, so it gets a temporary one
     with (
         tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder,
         warnings.catch_warnings(),
@@ -137,7 +141,7 @@ def make_runner(
             train_dataloader=loader,
             train_cfg={"type": loop},
             optim_wrapper=build_optim_wrapper(
-                optimizer, settings, job.runner_settings.get("optim_wrapper")
+                optimizer, settings, job.setup.runner_settings.get("optim_wrapper")
             ),
             default_hooks=dict.fromkeys(removed_hooks),
             custom_hooks=hooks,
@@ -152,7 +156,7 @@ def make_runner(
     runner._work_dir = runner._log_dir = str(job.work_dir)
     runner.optim_wrapper.message_hub = runner.message_hub
     runner.logger.handlers[:] = [_LogHandler(job.progress)]
-    if has_custom_hooks or settings.hooks or job.runner_settings.get("visualizer"):
+    if has_custom_hooks or settings.hooks or job.setup.runner_settings.get("visualizer"):
         runner.visualizer = job.dashboards.build_visualizer(runner.experiment_name)
     runner.job = job
     return runner
@@ -160,7 +164,7 @@ def make_runner(
 
 @contextlib.contextmanager
 def restore_globals() -> Iterator[None]:
-    """Give the caller back its random state, and the current instances of mmengine."""
+    """On exit, restore the RNG state and mmengine's current logger, message hub and visualizer."""
     kinds = (MMLogger, MessageHub, Visualizer)
     instances = [(kind._instance_dict, set(kind._instance_dict)) for kind in kinds]
     try:

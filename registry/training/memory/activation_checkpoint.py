@@ -25,8 +25,8 @@ def enable_checkpointing(network: nn.Module) -> None:
 def iter_blocks(network: nn.Module) -> Iterator[nn.Module]:
     """Yield the submodules to checkpoint.
 
-    These are the largest ones with at most ``MAX_BLOCK_LAYERS`` layers, and larger ones that cannot
-    be divided into such.
+    These are the largest submodules with at most ``MAX_BLOCK_LAYERS`` layers, and any larger ones
+    that cannot be split into such blocks.
     """
     for child in network.children():
         layers = [

@@ -20,8 +20,8 @@ from registry.training.step import TrainModule
 def shard(module: TrainModule) -> None:
     """Shard all parameters across the processes, in place.
 
-    The blocks of the pipeline's encoder are gathered only while they run, everything else for
-    the length of a step: a critic, for example, is called with copies of its parameters.
+    Each block of the pipeline's encoder is gathered only while it runs. All other parameters stay
+    gathered for the whole step, since a critic, for example, is called with copies of its own.
     """
     mesh = init_device_mesh(next(module.parameters()).device.type, (dist.get_world_size(),))
     for parameter in module.parameters():  # torch cannot shard channels-last tensors

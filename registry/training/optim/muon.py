@@ -12,11 +12,12 @@ NS_STEPS = (2, 3)  # five in a row would amplify the rounding errors of TF32 too
 
 
 class Muon(torch.optim.Adam):
-    """Moves each kernel along its momentum with all singular values set to about 1.
+    """Updates each convolution kernel with its orthogonalised momentum (Jordan et al., 2024).
 
-    A kernel's gradient is dominated by a few directions; this way the others learn as fast (Jordan
-    et al., 2024). ``torch.optim.Muon`` takes no kernels and computes in bfloat16, which most CPUs
-    emulate. The momentum is Nesterov's, with the first of ``betas``.
+    A kernel's gradient is dominated by a few directions. Setting all singular values to about 1
+    lets the other directions learn equally fast. ``torch.optim.Muon`` accepts no kernels, and
+    computes in bfloat16, which most CPUs only emulate. Nesterov momentum is used, with
+    ``betas[0]`` as its coefficient.
 
     Args:
         params: parameters or groups of them; those with four axes are kernels.
@@ -33,7 +34,7 @@ class Muon(torch.optim.Adam):
         """Update all parameters that have a gradient; the gradients of kernels are cleared."""
         skip = getattr(self, "found_inf", None)  # as in fused Adam
         for group in self.param_groups:
-            # Kernels with the same outputs share their calls, which take most of the time.
+            # Batch the kernels by their number of output channels, since call overhead dominates.
             batches = defaultdict[tuple[int, int], list[Tensor]](list)
             for kernel in group["params"]:
                 if kernel.ndim == 4 and kernel.grad is not None:
@@ -49,14 +50,14 @@ class Muon(torch.optim.Adam):
         super().step()
 
     def _update(self, kernel: Tensor, group: dict[str, Any]) -> Tensor:
-        """Return a kernel's momentum (D, k, k, C), as it lies in memory; take its gradient."""
+        """Return a kernel's Nesterov update, channels last (D, k, k, C), and clear its gradient."""
         assert kernel.grad is not None
         beta = group["betas"][0]
         decay = group["weight_decay"]
         grad = kernel.grad.add(kernel, alpha=decay) if decay else kernel.grad
         kernel.grad = None  # so that Adam skips it
         state = self.state[kernel]
-        if not state:  # Adam loads no state without a step
+        if not state:  # Adam's load_state_dict requires the key "step"
             state |= {"step": torch.tensor(0.0), "momentum": torch.zeros_like(kernel)}
         state["step"] += 1
         return grad.lerp(state["momentum"].lerp_(grad, 1 - beta), beta).movedim(1, -1)
@@ -75,9 +76,10 @@ def orthogonalize(matrices: list[Tensor]) -> list[Tensor]:
 
 
 def _newton_schulz_factor(gram: Tensor, num_steps: int) -> Tensor:
-    """Return the matrices (B, M, M) by which these steps multiply x (B, M, N), given ``x @ x.mT``.
+    """Return F (B, M, M) such that ``F @ x`` is ``num_steps`` Newton-Schulz steps on x (B, M, N).
 
-    For a kernel, N is about 9 M, so this takes half the time of multiplying x in each step.
+    ``gram`` is ``x @ x.mT``. For a kernel, N is about 9 M, so this takes half the time of
+    multiplying x in each step.
     """
     a, b, c = NS_COEFFICIENTS
     factor = torch.baddbmm(gram, gram, gram, beta=b, alpha=c)

@@ -1,4 +1,4 @@
-"""A run's optimizer, schedulers and weight average: by ``train``, or mmengine's by name."""
+"""Build a run's optimizer, schedulers and EMA from the section ``train`` or mmengine's keys."""
 
 import logging
 import warnings
@@ -33,8 +33,8 @@ UNSUPPORTED_OPTIMIZERS = {
     "SparseAdam": "the gradients are dense",
     "ZeroRedundancyOptimizer": "train.fsdp shards the optimizer's state",
 }
-SHARDABLE_OPTIMIZERS = ("Adam", "AdamW", "SGD")  # these treat each weight on its own
-# Of a parameter group, these come from the config and its schedulers when a run resumes.
+SHARDABLE_OPTIMIZERS = ("Adam", "AdamW", "SGD")  # their updates are elementwise
+# On resuming, these keys of a parameter group come from the config, not from the checkpoint.
 SCHEDULED_KEYS = ("lr", "betas", "momentum", "weight_decay", "clip", "max_lr", "min_lr")
 
 
@@ -49,11 +49,11 @@ def build_optimizer(
     """Return the optimizer over the parameter groups of a pipeline.
 
     Args:
-        pipeline: with ``parameter_groups``; or a ``TrainModule``, whose losses then form a last
-            group if they have trainable parameters.
-        settings: the section ``train``, which gives Adam or Muon.
-        optim_wrapper: that key of the config, which may name another optimizer and give
-            multipliers for some parameters.
+        pipeline: a module with ``parameter_groups``, or a ``TrainModule``. The trainable
+            parameters of the latter's losses form one more group.
+        settings: the section ``train``, which selects Adam or Muon.
+        optim_wrapper: the config's ``optim_wrapper``, which may name another optimizer and give
+            per-parameter multipliers.
 
     Raises:
         ConfigError: ``train.groups`` names an unknown group, or the optimizer refuses a value.
@@ -171,13 +171,13 @@ def _quiet_logger() -> Iterator[None]:
 def build_schedulers(nodes: Any, optim_wrapper: Any, iterations: int, start: int = 0) -> list[Any]:
     """Return the schedulers of ``param_scheduler``, advanced to an iteration.
 
-    Their values depend on the iteration alone. So a resumed run repeats their steps, and may change
+    Their values depend on the iteration alone. So a resumed run replays their steps, and may change
     the schedule or the number of iterations, as it may with ``train.lr_factors``.
 
     Args:
-        nodes: that key of the config.
+        nodes: the config's ``param_scheduler``.
         optim_wrapper: its parameter groups must have their initial settings.
-        iterations: where a scheduler without an ``end`` ends.
+        iterations: the default ``end`` of each scheduler.
         start: the number of iterations that are done.
 
     Raises:
@@ -188,7 +188,7 @@ def build_schedulers(nodes: Any, optim_wrapper: Any, iterations: int, start: int
         path = f"param_scheduler[{index}]"
         node = {key: value for key, value in node.items() if key != "convert_to_iter_based"}
         if isinstance(node.get("begin"), int) and node["begin"] >= iterations:
-            node.setdefault("end", node["begin"] + 1)  # a trial run may stop before it begins
+            node.setdefault("end", node["begin"] + 1)  # a short run may end before "begin"
         node = {"end": iterations, **node}
         schedulers.append(build_class(PARAM_SCHEDULERS, node, path, optim_wrapper))
     with warnings.catch_warnings():
@@ -204,7 +204,7 @@ def resumed_groups(
 ) -> list[dict[str, Any]]:
     """Return the parameter groups with which one of mmengine's optimizers resumes.
 
-    Some optimizers keep state in their groups, so all that no schedule sets is taken as saved.
+    Some optimizers keep state in their groups, so all but ``SCHEDULED_KEYS`` keep the saved value.
     """
     groups = []
     for old, new in zip(saved, current):
@@ -233,11 +233,13 @@ def lr_factor(points: Any, iteration: int) -> float:
 
 
 class WeightAverage(AveragedModel):
-    """torch's average, except that it does not copy its count to the GPU, which waits for that.
+    """An exponential moving average of weights, without the GPU sync of torch's ``AveragedModel``.
+
+    torch's class copies its update count to the GPU in every step, which blocks the host.
 
     Args:
-        model: it is copied to ``module``.
-        decay: the share of the average that an update keeps.
+        model: the model to average; ``module`` is a copy of it.
+        decay: the weight of the previous average in each update.
     """
 
     def __init__(self, model: nn.Module, decay: float) -> None:
@@ -246,7 +248,7 @@ class WeightAverage(AveragedModel):
 
     @torch.no_grad()
     def update_parameters(self, model: nn.Module) -> None:
-        """Move the average towards the parameters, or start it there; buffers are copied."""
+        """Update the average; the first call copies the parameters, and every call the buffers."""
         copied = list(zip(self.module.buffers(), model.buffers(), strict=True))
         averages, parameters = list(self.module.parameters()), list(model.parameters())
         if self.n_averaged:

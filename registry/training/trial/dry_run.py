@@ -1,6 +1,6 @@
-"""A trial step on two items before training: a mistake costs seconds and leaves no folder.
+"""A trial step on two items, which finds mistakes in seconds and before any file is written.
 
-It works on a model of its own, so it leaves no trace in the weights or statistics of the run.
+It builds a separate model, so it does not affect the weights or running statistics of the run.
 """
 
 import warnings
@@ -47,9 +47,9 @@ from registry.training.trial.dry_run_errors import (
 from registry.training.trial.dry_run_inference import NUM_ITEMS, try_inference
 from registry.training.trial.gradient_check import GradientCheck, find_parameters
 
-NUM_CHECKED_PAIRS = 8  # a clip may stand still for a moment
+NUM_CHECKED_PAIRS = 8  # several, since some frames of a clip may be identical
 LATE_STEP = 10**9
-MAX_BATCHES = 6  # further ones are tried only while some parameters have had no gradient
+MAX_BATCHES = 6  # the trial ends earlier once every trainable parameter has had a gradient
 UNPREPARED_WARNING = "{} fails in the trial step, perhaps only since that leaves out prepare: {}"
 COPY_WARNING = (
     "model.appearance_encoder gets the target itself and passes on a whole map, so the decoder can "
@@ -67,15 +67,15 @@ def dry_run(
 
     Args:
         cfg: resolved config; what ``train.init`` names need not be trained yet.
-        datasets: those of the config, if already built.
-        draws: the run will end by drawing its results, so try that too.
+        datasets: the config's datasets, if they are already built.
+        draws: also try drawing the results, as the run will do at its end.
 
     Returns:
-        The warnings that it has given, such as of trainable parameters that will not learn.
+        The warnings that were issued, for example about trainable parameters without a gradient.
 
     Raises:
-        ConfigError: a part cannot process the items; the text names it and, if the image size is
-            the reason, the nearest sizes that work. Or the model cannot learn.
+        ConfigError: the model cannot learn, or a part cannot process the items. The message names
+            that part and, if the image size is the cause, the nearest sizes that work.
         RunError: the GPU cannot be used.
     """
     check_shapes(cfg)
@@ -93,14 +93,14 @@ def dry_run(
 
 @checkpoint.keep_rng_state()
 def has_unused_parameters(cfg: Mapping[str, Any], datasets: LazyDatasets) -> bool:
-    """Return whether a first step may leave out trainable parameters, as DDP must be told."""
+    """Return whether DDP needs ``find_unused_parameters``, judging by one forward pass."""
     items = training_items(datasets, parse_section(cfg, "train").seed)
     with warnings.catch_warnings(action="ignore"), use_feature_cache(None), torch.enable_grad():
         module = _build_module(cfg).train()
         try:
             values = module(**collate([items[index] for index in range(NUM_ITEMS)]))
             used = set(find_parameters(_sum_losses(values)))
-        except Exception:  # it may depend on prepare; DDP's search is always safe
+        except Exception:  # the model may need prepare first; True is always safe
             return True
     return any(p.requires_grad and p not in used for p in module.parameters())
 
@@ -117,10 +117,10 @@ class _Trial:
         self.arrays: dict[str, Any] | None = None  # the batch, during a forward pass
         self.landmarks: Landmarks | None = None
         self.has_appearance_map = False
-        self.lacks_preparation = False  # the run will do more before its first step
+        self.lacks_preparation = False  # whether the run calls a prepare that the trial skips
 
     def run(self, metrics: Metrics, draws: bool) -> list[str]:
-        """Return the warnings."""
+        """Try the data, a training step and inference, and return the warnings."""
         try:
             notes = self._check_data()
             with explain_misfits(self.cfg):
@@ -180,7 +180,7 @@ class _Trial:
                 )
 
     def _check_copying(self, module: TrainModule) -> list[str]:
-        """Return a warning if the decoder gets a map of the very image that it should draw."""
+        """Return a warning if the decoder gets a spatial feature map of its own target image."""
         decoder = getattr(module.pipeline, "decoder", None)
         if not self.has_appearance_map or "appearance.codes" in get_ports(decoder):  # it is pooled
             return []
@@ -213,7 +213,7 @@ class _Trial:
             check.backward(_sum_losses(values))
             if not check.find_idle():
                 break
-            for count in find_step_counts(module):  # a loss may begin late
+            for count in find_step_counts(module):  # a schedule may switch a loss on only later
                 count.fill_(LATE_STEP)
         for hook in hooks:
             hook.remove()
@@ -223,7 +223,7 @@ class _Trial:
 
     def _inspect_inputs(self, name: str, loss: Any, inputs: tuple[Any, ...]) -> None:
         outputs, batch = inputs
-        # a user's preparation may add to the items
+        # a user's prepare may add fields to the batch, so the batch is then not checked
         check_loss(name, loss, outputs, None if self.lacks_preparation else batch)
         self.landmarks = getattr(outputs, "landmarks", None)
         appearance = getattr(outputs, "appearance", None)
@@ -231,7 +231,7 @@ class _Trial:
             self.has_appearance_map = appearance.image.shape[-2:].numel() > 1
 
     def _check_landmarks(self, idle_parts: list[str]) -> None:
-        """Refuse a model whose landmarks lie at one point, from which no gradient can move them."""
+        """Refuse a model whose landmarks have collapsed to one point and get no gradient."""
         if not idle_parts or self.landmarks is None:
             return
         points = self.landmarks.xy.flatten(0, 1)
@@ -243,7 +243,7 @@ class _Trial:
 
 
 def _sum_losses(values: Mapping[str, torch.Tensor]) -> torch.Tensor:
-    """Return the total loss, finite or not: the run's own weights may differ from these."""
+    """Return the total loss. It need not be finite, since the run may start from other weights."""
     losses = [value for name, value in values.items() if name.startswith("loss_")]
     total = torch.stack(losses).sum()
     if not total.requires_grad:
@@ -255,7 +255,7 @@ def _sum_losses(values: Mapping[str, torch.Tensor]) -> torch.Tensor:
 
 
 def _try_optimizer(optimizer: torch.optim.Optimizer, cfg: Mapping[str, Any]) -> None:
-    """Let one of mmengine's optimizers take a step."""
+    """Take one step with zero gradients if ``optim_wrapper.optimizer`` names the optimizer."""
     if node := get_optimizer_config(cfg):
         for group in optimizer.param_groups:
             for parameter in group["params"]:

@@ -27,7 +27,7 @@ SIZE_MULTIPLES = (2, 4, 8, 16, 32, 64)  # suggested image sizes are multiples of
 
 @contextmanager
 def explain_misfits(cfg: Mapping[str, Any]) -> Iterator[None]:
-    """If a model fails because two of its parts cannot fit, raise the error that names them."""
+    """If a model fails because two of its parts are incompatible, raise an error naming them."""
     try:
         yield
     except Exception as error:
@@ -36,7 +36,7 @@ def explain_misfits(cfg: Mapping[str, Any]) -> Iterator[None]:
         if isinstance(error, InterfaceError) and error.path in find_parts(cfg["model"]):
             raise _with_advice(error) from error
         misfit = find_misfit(cfg, size)
-        # if the image size is to blame, another part would be the wrong advice
+        # if the image size is the cause, advising a different part would mislead
         if misfit is not None and misfit.is_stated and not suggest_sizes(cfg, size):
             raise _with_advice(misfit) from error
         cause = next((row["error"] for row in get_inferences(cfg, "failure")), "")
@@ -50,9 +50,9 @@ def _with_advice(misfit: ConfigError) -> ConfigError:
 
 
 def check_silent_misfits(cfg: Mapping[str, Any], pipeline: Any = None) -> None:
-    """Raise ConfigError if parts run together, although one misreads what the other gives.
+    """Raise ConfigError if one part misinterprets the output of another without failing.
 
-    Without a ``pipeline``, the parts are built anew.
+    If ``pipeline`` is None, the parts are built from the config.
     """
     if size := get_probe_size(cfg):
         misfit = find_misfit(cfg, size, model=pipeline)
@@ -69,10 +69,10 @@ def explain_failure(
     """Return the error to raise for a failed trial step.
 
     Args:
-        error: what was raised.
-        component: where; see ``find_failing_component``.
+        error: the original exception.
+        component: the part that raised it; see ``find_failing_component``.
         cfg: resolved config.
-        arrays: the batch on which the forward pass failed; None if something else did.
+        arrays: the batch on which the forward pass failed; None if the error arose elsewhere.
     """
     message = format_error(error)
     size = get_image_size(cfg)
@@ -109,7 +109,7 @@ def _measure_images(arrays: Mapping[str, Any]) -> ImageSize | None:
 
 
 def suggest_sizes(cfg: Mapping[str, Any], size: ImageSize) -> list[ImageSize]:
-    """Return the nearest smaller and larger image sizes at which a model runs, if not at this."""
+    """Return the nearest smaller and larger image sizes that work; none if ``size`` itself does."""
 
     def runs(candidate: ImageSize) -> bool:
         return can_run(make_draft(replace_size(cfg, size, candidate), candidate))

@@ -1,4 +1,4 @@
-"""The trial of what a run does with its model besides training: scoring, measuring, drawing."""
+"""The inference part of the trial step: scoring, out-of-distribution statistics and drawing."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -29,13 +29,13 @@ NUM_ITEMS = 2
 def try_inference(
     pipeline: Any, cfg: Mapping[str, Any], datasets: LazyDatasets, metrics: Metrics, draws: bool
 ) -> list[str]:
-    """Run the code of these stages on a few items; the arguments are those of ``dry_run``.
+    """Try scoring, image statistics and drawing on a few items; see ``dry_run`` for the arguments.
 
     Returns:
         Warnings about the landmarks, and about the model as it will be published.
 
     Raises:
-        ConfigError: one of them fails; the text names the stage, and the metric or method.
+        ConfigError: one of these stages fails. The message names it, and the metric or method.
     """
     pipeline.eval()
     check_landmark_metrics(pipeline, metrics)

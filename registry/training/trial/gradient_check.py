@@ -1,4 +1,4 @@
-"""Find the trainable parameters that a run would leave as they are."""
+"""Find the trainable parameters that training would never update."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
@@ -32,7 +32,7 @@ class GradientCheck:
         self.module = module
         self.cfg = cfg
         self.used: set[Tensor] = set()
-        self.moved: set[Tensor] = set()  # those of them whose gradient is not zero
+        self.moved: set[Tensor] = set()  # the used parameters with a nonzero gradient
         for parameter in module.parameters():
             # a layer that starts at zero would hide the gradients of all layers before it
             if parameter.requires_grad and not parameter.any():
@@ -51,15 +51,15 @@ class GradientCheck:
         self.used.add(parameter)
         if parameter.grad is not None and parameter.grad.any():
             self.moved.add(parameter)
-        parameter.grad = None  # all gradients of a model that will be sharded may not fit
+        parameter.grad = None  # without sharding, the gradients may not all fit in memory
 
     def find_idle(self) -> dict[str, list[str]]:
         """Return the names of the trainable parameters without a gradient, by their part.
 
-        A gradient of zero counts only if a whole part has it: a bias before a normalisation has
-        one too.
+        A zero gradient counts only if all parameters of a part have one, since it is normal for a
+        bias that precedes a normalisation layer.
         """
-        # a teacher or an image pipeline is still untrained here, and may give nothing to learn from
+        # A nested pipeline, such as a teacher, is still untrained here and may give zero gradients.
         inner_parts = list(find_parts(self.cfg["model"]).values())[1:]
         has_teacher = any(str(node["type"]).startswith("pipelines/") for node in inner_parts)
         idle = {}
@@ -97,7 +97,7 @@ class GradientCheck:
         return parts
 
     def _describe_unregistered(self) -> Iterator[Finding]:
-        """Yield warnings of parameters that torch does not see, such as those in a plain list."""
+        """Yield warnings about unregistered parameters, such as those in a plain list."""
         unregistered = self.used - set(self.module.parameters())
         if not unregistered:
             return
@@ -124,7 +124,7 @@ class GradientCheck:
 
 
 def find_parameters(loss: Tensor) -> Iterator[Tensor]:
-    """Yield the leaves of a loss's graph."""
+    """Yield the leaf tensors of a loss's autograd graph."""
     pending: list[Any] = [loss.grad_fn]
     seen = {None}
     while pending:

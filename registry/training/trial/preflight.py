@@ -1,4 +1,4 @@
-"""Try every stage of a training before the first is trained, which can take days."""
+"""Check all stages before training starts, since a later stage may not begin for days."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -52,12 +52,13 @@ def try_stages(stages: Sequence[Stage], find_weights: FindWeights | None = None)
         stage.cfg = match_initial_weights(stage.cfg, stage.init_root, find_weights, pending)
     if stages[-1].is_new:
         _check_init_data(stages[-1].cfg, stages[-1].init_root)
-    for stage in reversed(stages):  # a mistake that they share is reported under the user's own key
+    for stage in reversed(stages):  # so that a shared mistake is reported for the user's config
         with _naming(stage):
             _try_stage(stage)
         if stage is not first:  # decoded videos would fill the memory until its turn
             stage.datasets = None
-    # The first stage's job finds these mistakes at once. The others would find them much later.
+    # Check the hooks and initial weights of the later stages. The first stage needs no such check,
+    # since its job is built next.
     models = {s.work_dir: build_model(s.cfg, to_fill=True) for s in stages if waiting}
     stand_ins = {
         folder: InitialWeights(folder.name, model.state_dict()) for folder, model in models.items()
@@ -69,7 +70,7 @@ def try_stages(stages: Sequence[Stage], find_weights: FindWeights | None = None)
 
 @contextmanager
 def _naming(stage: Stage) -> Iterator[None]:
-    """Say in an error which init config it concerns."""
+    """Prefix a ConfigError with the key of the init config that caused it."""
     try:
         yield
     except ConfigError as error:
@@ -97,7 +98,7 @@ def _check_start(
     stage: Stage, model: Any, stand_ins: Mapping[Path, InitialWeights], find: FindWeights | None
 ) -> None:
     """Build the hooks and dashboards of a stage, and load its initial weights or stand-ins."""
-    if not is_recipe(stage.cfg):  # it has no steps
+    if not is_recipe(stage.cfg):  # a recipe has no training loop
         build_hooks(stage.cfg)
         Dashboards(runner_settings(stage.cfg).get("visualizer"), Path())
     if stage.is_new:
@@ -116,7 +117,7 @@ def _check_init_data(cfg: Mapping[str, Any], init_root: Path) -> None:
 
 
 def _fetch_weights(stage: Stage) -> None:
-    """Build each distinct component that reads pretrained weights, and discard it."""
+    """Download or check pretrained weights, by building each distinct component that has some."""
     names = SECTIONS if stage.is_new else SECTIONS[1:]  # a checkpoint holds the model's weights
     components = [c for name in names for c in _pretrained_components(stage.cfg.get(name), name)]
     checked = []

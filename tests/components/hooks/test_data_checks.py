@@ -14,6 +14,8 @@ from registry import load_config
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
 from registry.data.record_framing import match_prior_to_frames
+from registry.io.run_record import RunRecord
+from registry.training.job_report import JobReport
 from tests.support.prior_poses import NAMES, SIZE, make_poses, read_all, write_clip, write_poses
 from zoo.cli import main
 
@@ -38,8 +40,8 @@ def check(train=FRAMES, cfg=None, **sections):
     """Return a stand-in for a job whose data have been checked, and what was said."""
     data = parse_section({"data": {"train": train, **sections}}, "data")
     lines = []
-    job = SimpleNamespace(data=data, datasets=LazyDatasets(data), data_descriptions={})
-    job.findings = []
+    job = SimpleNamespace(data=data, datasets=LazyDatasets(data))
+    job.report = JobReport(RunRecord())
     job.module = SimpleNamespace(pipeline=NearPrior(num_landmarks=5))
     job.progress = SimpleNamespace(say=lines.append, log=lambda line: None)
     job.work_dir = Path("run")
@@ -126,7 +128,7 @@ def test_short_clips_are_named_and_not_counted(train):
     for name, length in (("long", 5), ("brief", 3), ("still", 1)):
         write_clip(f"clips/{name}", length)
     job, said = check(train)
-    assert job.data_descriptions["train"] == "1 clip, 5 frames, 64 x 64"
+    assert job.report.data_descriptions["train"] == "1 clip, 5 frames, 64 x 64"
     assert [line.split()[-1] for line in said.splitlines()] == ["brief", "still"]
 
 
@@ -134,11 +136,11 @@ def test_the_summary_counts_frames_subsets_and_mirror_images():
     write_clip("clips")
     job, said = check(train_size=3, prior=poses_of(POSES, skeleton="auto", mirror=True))
     assert not said
-    assert job.data_descriptions == {
+    assert job.report.data_descriptions == {
         "train": "1 clip, 4 frames, 64 x 64 (data.train_size uses 3 of 4)",
         "prior": f"20 poses and their mirror images, from {job.data.prior['source']}",
     }
-    assert "4 frames" in check(FRAMES | {"pair": "random"})[0].data_descriptions["train"]
+    assert "4 frames" in check(FRAMES | {"pair": "random"})[0].report.data_descriptions["train"]
 
 
 @pytest.mark.parametrize("train", [FRAMES, PAIRS])
@@ -147,7 +149,7 @@ def test_clips_of_different_shapes_get_a_warning_unless_they_are_padded(train):
     write_clip("clips/b", size=WIDE)
     job, said = check(train)
     assert "64 x 64 in 'a' and 128 x 64 in 'b'" in said
-    assert job.data_descriptions["train"].endswith("stretched from several sizes to 64 x 64")
+    assert job.report.data_descriptions["train"].endswith("stretched from several sizes to 64 x 64")
     assert not check(FRAMES | {"fit": "pad"})[1]
 
 
@@ -193,4 +195,4 @@ def test_a_damaged_frame_that_a_run_may_never_read_does_not_stop_the_checks():
     write_clip("clips/a")
     write_clip("clips/b")
     Path("clips/b/000.png").write_bytes(b"no image")
-    assert "2 clips" in check(prior=poses_of(POSES))[0].data_descriptions["train"]
+    assert "2 clips" in check(prior=poses_of(POSES))[0].report.data_descriptions["train"]

@@ -22,7 +22,7 @@ from registry.evaluation.batch_loop import copy_metric
 from registry.evaluation.evaluator import evaluate
 from registry.evaluation.keypoint_names import pair_names, reorder
 from registry.io.external_weights import read_weights
-from registry.training.job import Job
+from registry.training.job_builder import build_job
 from tests.support.tiny.component_arguments import MASK_BLEND, RECONSTRUCTION
 
 NAN = float("nan")
@@ -805,7 +805,7 @@ def test_a_protocol_that_fits_needs_frames_to_fit_on(tmp_path):
     assert [row["protocol"] for row in rows] == ["containment", "psnr", "ssim", "lpips"]
     assert all(row["left_out"] == [left_out] for row in rows)
     losses = {"pixel": {"type": "losses/pixel"}}
-    job = Job(
+    job = build_job(
         {**CONFIG, "data": data, "losses": losses}, tmp_path
     )  # known before training, not after it
-    assert (job.left_out, job.scored) == ([left_out], True)
+    assert (job.setup.left_out, job.setup.scored) == ((left_out,), True)

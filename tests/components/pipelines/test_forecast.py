@@ -24,7 +24,7 @@ from registry.evaluation.evaluator import evaluate
 from registry.evaluation.results_table import format_results
 from registry.io import checkpoint
 from registry.io.start_weights import read_start
-from registry.training.job import Job
+from registry.training.job_builder import build_job
 from registry.training.runner import prepare_training_data, train
 from registry.training.work_dir import load_pipeline
 from tests.support.platforms import needs_symlinks
@@ -553,13 +553,7 @@ def test_resumed_run_uses_the_same_states_and_ends_with_the_same_weights(run, tm
 def test_a_resumed_run_without_its_states_reads_them_with_its_own_weights(run, tmp_path):
     folder, _ = run
     cfg = json.loads((folder / "runs/forecast/config.json").read_text())
-    job = Job(cfg, tmp_path, resume=folder / "runs/forecast/last.pth")
-
-    class Silent:
-        def say(self, *words):
-            pass
-
-    job.progress = Silent()
+    job = build_job(cfg, tmp_path, resume=folder / "runs/forecast/last.pth")
     prepare_training_data(job, 0, 1)
     wanted = load_file(folder / "runs/forecast/states.safetensors")["states"]
     found = load_file(tmp_path / "states.safetensors")["states"]

@@ -169,7 +169,7 @@ class BuildsWithTeacher(Taught):
 @pytest.mark.parametrize("cls", [Taught, InfersWithTeacher])
 def test_a_model_is_published_without_its_teacher(configure, tmp_path, cls):
     job = train(configure(cls, teacher=ENCODER), tmp_path / "run")
-    assert not job.warnings
+    assert not [finding for finding in job.findings if finding.severity == "warning"]
     model = publish(tmp_path / "run", tmp_path / "package")
     assert model.teacher is None
     expected = job.evaluated().eval().predict(IMAGES).landmarks.xy

@@ -29,7 +29,9 @@ def test_rings_and_dots_in_the_best_to_the_worst_frames():
     batch = Batch(driving=torch.zeros(frames, 3, 8, 8), keypoints=truth, name=names)
     metric.update(Outputs(landmarks=Landmarks(xy=found)), batch)
     dataset = Puppets(split="test", clips=1, frames_per_clip=frames)
-    job = SimpleNamespace(metrics={"m": metric}, datasets=lambda name: dataset, cfg={})
+    job = SimpleNamespace(
+        report=SimpleNamespace(metrics={"m": metric}), datasets=lambda name: dataset, cfg={}
+    )
     image = draw_test_errors(job)
     assert image.shape == (3 * 256, 4 * 256, 3)
     shown = sorted(set(range(frames)) - {int(offsets[3])})
@@ -44,7 +46,9 @@ def test_rings_and_dots_in_the_best_to_the_worst_frames():
 
 
 def test_without_keypoints_there_is_no_picture():
-    job = SimpleNamespace(metrics={"l1": build({"type": "metrics/l1"}, "m", "metrics")})
+    job = SimpleNamespace(
+        report=SimpleNamespace(metrics={"l1": build({"type": "metrics/l1"}, "m", "metrics")})
+    )
     job.datasets = lambda name: None
     assert draw_test_errors(job) is None
 
@@ -59,7 +63,9 @@ def test_marks_lie_on_undistorted_frames(tmp_path, width, height):
     metric = build({"type": "metrics/keypoint_error"}, "m", "metrics")
     batch = Batch(driving=torch.zeros(1, 3, 8, 8), keypoints=xy, name=("a/0",))
     metric.update(Outputs(landmarks=Landmarks(xy=xy)), batch)
-    job = SimpleNamespace(metrics={"m": metric}, datasets=lambda name: dataset, cfg={})
+    job = SimpleNamespace(
+        report=SimpleNamespace(metrics={"m": metric}), datasets=lambda name: dataset, cfg={}
+    )
     best = np.split(draw_test_errors(job), 3)[0]
     assert best.shape == (8 * height, 8 * width, 3)
     assert (best == 255).all(axis=-1).sum() == 2 * height * 2 * width
@@ -77,6 +83,8 @@ def test_a_label_far_outside_is_a_line_that_leaves_the_image():
     batch = Batch(driving=torch.zeros(1, 3, 8, 8), keypoints=truth, name=("a/0",))
     metric.update(Outputs(landmarks=Landmarks(xy=torch.zeros(1, 1, 2))), batch)
     dataset = Puppets(split="test", clips=1, frames_per_clip=2)
-    job = SimpleNamespace(metrics={"m": metric}, datasets=lambda name: dataset, cfg={})
+    job = SimpleNamespace(
+        report=SimpleNamespace(metrics={"m": metric}), datasets=lambda name: dataset, cfg={}
+    )
     (colour,) = make_palette(1)
     np.testing.assert_allclose(draw_test_errors(job)[128, 250].astype(int), colour, atol=40)

@@ -13,7 +13,7 @@ from registry.contract import Encoding, Landmarks, Layers, need
 from registry.errors import ConfigError
 from registry.ports import Port
 from registry.testing.fitting import ALL, FACTORIZED, FLOW, KEYPOINTGAN, STAND_INS
-from registry.training.job import Job
+from registry.training.job_builder import build_job
 
 
 class Halved(nn.Module):
@@ -129,4 +129,4 @@ def test_a_part_that_would_learn_wrongly_is_refused_before_the_run_begins(tmp_pa
     options = {"model.rasterizer.type": "rasterizers/edge_graph", "train.init": {}}
     config = registry.load_config("keypointgan_puppets", options)
     with pytest.raises(ConfigError, match="empty pixels of a pose image are -1"):
-        Job(config, tmp_path / "run")
+        build_job(config, tmp_path / "run")

@@ -249,4 +249,4 @@ def test_a_module_that_is_imported_already_works(run_folder):
 @pytest.mark.slow
 def test_the_config_without_mistakes_starts(tmp_path):
     """The mistakes above are the only reason for a refusal."""
-    assert start_job(load_config(write_config(tmp_path)), tmp_path / "run").scored
+    assert start_job(load_config(write_config(tmp_path)), tmp_path / "run").setup.scored

@@ -12,6 +12,7 @@ from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
 from registry.migrations.training_state import keep_rotation
+from registry.training.job_builder import build_job
 from registry.training.resume_checks import config_difference
 
 TURNING_CONFIGS = [
@@ -99,6 +100,10 @@ def test_a_run_that_began_with_the_default_rotation_resumes_with_it(sets, tmp_pa
     zoo.train("factorized_video", options=options, resume=True, **arguments)
     stored = json.loads((tmp_path / "config.json").read_text())
     assert (stored["train"]["iterations"], list_rotations(stored)) == (2, {10})
+    # The steps use the same rotation, also if the caller passes a config with today's default.
+    cfg = load_config("factorized_video", options, data=sets["above"])
+    job = build_job(cfg, tmp_path, tmp_path / "last.pth")
+    assert list_rotations({"data": {"transforms": job.data.transforms}}) == {10}
 
 
 def list_scored_splits(cfg):

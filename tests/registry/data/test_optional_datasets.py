@@ -11,7 +11,7 @@ from registry.config.sections import Data, parse_section
 from registry.data.loader import LazyDatasets
 from registry.evaluation.evaluator import applicable_metrics, build_metrics, evaluate
 from registry.evaluation.results_table import format_results
-from registry.training.job import Job
+from registry.training.job_builder import build_job
 from registry.training.runner import train
 from tests.support.runs import ROOT, THREE_POINTS, write_config
 
@@ -56,13 +56,15 @@ def here(tmp_path, monkeypatch):
 
 
 def job(here, **options):
-    return Job(load_config("mine.py", {k.replace("__", "."): v for k, v in options.items()}), here)
+    return build_job(
+        load_config("mine.py", {k.replace("__", "."): v for k, v in options.items()}), here
+    )
 
 
 def test_without_labels_nothing_is_scored_and_it_is_said(here):
     run = job(here)
-    assert run.left_out == [NO_TEST]
-    assert not run.scored
+    assert run.setup.left_out == (NO_TEST,)
+    assert not run.setup.scored
     assert run.score() == []
     with pytest.raises(ConfigError) as caught:
         evaluate(run.module.pipeline, run.cfg, "last")
@@ -79,7 +81,7 @@ def test_without_fit_the_metrics_that_need_it_are_left_out(here):
     clip(here / "data/video/test/b")
     labels(here / "data/video/test.csv")
     run = job(here)
-    assert run.left_out == [NO_FIT]
+    assert run.setup.left_out == (NO_FIT,)
     (row,) = rows = run.score()
     assert (row["protocol"], row["left_out"]) == ("l1", [NO_FIT])
     assert format_results(rows).splitlines()[-1] == NO_FIT
@@ -91,7 +93,7 @@ def test_with_labels_all_is_scored(here):
         clip(here / f"data/video/{name}/b")
         labels(here / f"data/video/{name}.csv")
     run = job(here)
-    assert (run.left_out, run.scored) == ([], True)
+    assert (run.setup.left_out, run.setup.scored) == ((), True)
     rows = run.score()
     assert [row["protocol"] for row in rows] == ["regression", "l1"]
     assert not any("left_out" in row for row in rows)
@@ -122,13 +124,13 @@ def test_what_a_data_file_names_must_be_there(here):
     write_config(here, "other.py", CONFIG.replace('    optional=("fit", "test"),\n', ""))
     cfg = load_config("mine.py", data="other.py")
     with pytest.raises(ConfigError, match=r"data\.test: "):
-        Job(cfg, here)
+        build_job(cfg, here)
 
 
 def test_no_dataset_in_the_config(here):
     run = job(here, data__test=None)
-    assert run.left_out == ["no scores: the config has no data.test"]
-    assert job(here, evaluate={}).left_out == []  # nothing was to be scored
+    assert run.setup.left_out == ("no scores: the config has no data.test",)
+    assert job(here, evaluate={}).setup.left_out == ()  # nothing was to be scored
 
 
 def test_only_labels_are_optional(here):

@@ -9,7 +9,7 @@ import pytest
 from registry import load_config
 from registry.evaluation.evaluator import evaluate, write_metrics
 from registry.evaluation.results_table import format_results
-from registry.training.job import Job
+from registry.training.job_builder import build_job
 from tests.support.runs import THREE_POINTS, write_config
 
 CONFIG = (
@@ -68,7 +68,7 @@ def here(tmp_path, monkeypatch):
 
 def notes(here, selection="last", **options):
     cfg = load_config("mine.py", {k.replace("__", "."): v for k, v in options.items()})
-    rows = evaluate(Job(cfg, here).module.pipeline, cfg, selection)
+    rows = evaluate(build_job(cfg, here).module.pipeline, cfg, selection)
     write_metrics(rows, here / "metrics.json")
     (row,) = json.loads((here / "metrics.json").read_text())
     told = [line for line in format_results(rows).splitlines() if line.startswith("note: ")]

@@ -197,7 +197,7 @@ def test_a_refused_training_changes_nothing(tmp_path, tiny_run, name):
 def test_processes_that_cannot_share_a_batch_change_nothing(tmp_path, tiny_run, monkeypatch):
     work = shutil.copytree(tiny_run, tmp_path / "work")
     before = content(work)
-    monkeypatch.setattr("registry.training.job_state.get_dist_info", lambda: (0, 3))
+    monkeypatch.setattr("registry.training.batch_division.get_dist_info", lambda: (0, 3))
     with pytest.raises(
         ConfigError,
         match="which 3 processes cannot share evenly",

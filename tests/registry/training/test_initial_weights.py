@@ -9,7 +9,7 @@ from registry import ConfigError, load_config
 from registry.build import build_model
 from registry.io import checkpoint
 from registry.training.initial_weights import load_initial_weights
-from registry.training.job import Job
+from registry.training.job_builder import build_job
 
 SMALL = {"image_size": 32, "width": 4}
 CLIPS = {"data.train.frame_dataset.clips": 2, "model.predictor.width": 8, "evaluate": {}}
@@ -101,7 +101,7 @@ def test_a_frozen_part_without_weights_is_named(tmp_path):
 
     def notes(init):
         cfg = load_config("forecast_puppets", SMALL | CLIPS | {"train.init": init})
-        return Job(cfg, tmp_path / "run").init_notes
+        return list(build_job(cfg, tmp_path / "run").setup.init_notes)
 
     assert notes({"image_pipeline": f"{file}:pipeline"}) == []
     [note] = notes({})

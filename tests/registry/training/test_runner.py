@@ -336,4 +336,5 @@ def test_a_rate_that_is_not_lowered_in_time_is_said(tmp_path, capsys):
     ],
 )
 def test_what_is_left_out_is_said(scored, notes, expected):
-    assert describe_skipped_scores(SimpleNamespace(scored=scored, left_out=notes)) == expected
+    job = SimpleNamespace(setup=SimpleNamespace(scored=scored, left_out=notes))
+    assert describe_skipped_scores(job) == expected

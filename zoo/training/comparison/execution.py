@@ -51,11 +51,13 @@ def _train_and_score(run: SweepRun) -> dict[str, Any]:
             find_weights=initial_weights,
             source=str(run.config),
         )
-        label_free = score_without_labels(job.evaluated(), cfg, job.datasets, job._start)
+        label_free = score_without_labels(
+            job.evaluated(), cfg, job.datasets, job.state.start_weights
+        )
     except (FloatingPointError, RunError) as error:
         write_line(f"{run.name} failed: {error}")
         return {**result, "failed": str(error)}
-    write_json(run.folder / FRAME_SCORES_FILE, collect_frame_scores(job.metrics, job.rows))
+    write_json(run.folder / FRAME_SCORES_FILE, collect_frame_scores(job.report.metrics, job.rows))
     folders = [work_dir, *(init_root / name for name in collect_stages(cfg) if name != MAIN_STAGE)]
     panels = sorted((work_dir / "panels").glob("*.png"))
     return {
@@ -65,7 +67,7 @@ def _train_and_score(run: SweepRun) -> dict[str, Any]:
         "panel": panels[-1].relative_to(run.folder.parent).as_posix() if panels else None,
         "scores": job.rows,
         "label_free": label_free,
-        "left_out": list(map(_explain, job.left_out)),
+        "left_out": list(map(_explain, job.setup.left_out)),
     }
 
 

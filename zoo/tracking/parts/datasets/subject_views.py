@@ -137,7 +137,7 @@ class SubjectViews(MapStyleDataset):
         return [] if self._views is None else list(self._views.examples)
 
     @property
-    def _teacher_network(self) -> Any:
+    def teacher_network(self) -> Any:
         """The encoder that finds the points, if there is one; the run chooses its precision."""
         return getattr(self.frame_dataset, "_encoder", None)
 

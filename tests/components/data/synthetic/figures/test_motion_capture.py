@@ -310,7 +310,7 @@ def test_the_picture_shows_each_file_and_a_skipped_one_is_named(tmp_path, capsys
     (tmp_path / "c.fbx").touch()
     # A run draws it before its pipeline prepares the data, which takes minutes.
     datasets = {"train": Figures(poses=str(tmp_path), up_axis="+Z")}
-    job = Mock(work_dir=tmp_path, state=None, cfg={"model": {}})
+    job = Mock(work_dir=tmp_path, cfg={"model": {}})
     job.datasets.side_effect, job.data.train = datasets.get, {}
     job.module.pipeline.prepare.side_effect = lambda *_: read_image(tmp_path / "poses.png")
     prepare_training_data(job, rank=0, world_size=1)
