@@ -110,7 +110,8 @@ def make_runner(
     """Return mmengine's Runner around a job; hooks find the job as ``runner.job``."""
     settings = job.settings
     wrapper = {"type": "MMDistributedDataParallel"}
-    cfg = {key: job.cfg[key] for key in SECTION_NAMES if key in job.cfg} | job.setup.runner_settings
+    cfg = {key: job.cfg[key] for key in SECTION_NAMES if key in job.cfg}
+    cfg |= job.setup.runner_settings
     cfg |= {
         "work_dir": str(job.work_dir),
         "model_wrapper_cfg": None if job.state.sharded else wrapper,
