@@ -324,7 +324,8 @@ def protocol_mismatch(cls: Any, protocol: Any) -> str:
 
     It must have the protocol's methods, with arguments of the same names in the same order; extra
     arguments need a default. Networks are called by position, so those of ``forward`` may have
-    other names, unless these suggest another order or another protocol of the role.
+    other names, unless these suggest another order or another protocol of the role. The names
+    of positional-only arguments are free.
     """
     for name, method in required_methods(protocol).items():
         method_name = name
@@ -334,7 +335,8 @@ def protocol_mismatch(cls: Any, protocol: Any) -> str:
             if issubclass(cls, nn.Module):  # calling a network calls its forward
                 method_name = "forward"
         implementation = getattr(cls, method_name, None)
-        expected = list(read_signature(method).parameters)[1:]
+        declared = list(read_signature(method).parameters.values())[1:]
+        expected = [p.name for p in declared]
         expected_call = f"{method_name}({', '.join(expected)})"
         if implementation is None:
             return f"it has no {expected_call}"
@@ -346,7 +348,9 @@ def protocol_mismatch(cls: Any, protocol: Any) -> str:
         actual = [p.name for p in parameters if p.kind is not p.VAR_KEYWORD]
         positional = [p for p in parameters[len(expected) :] if p.kind < p.VAR_POSITIONAL]
         extra_required = [p.name for p in positional if p.default is p.empty]
-        matches = actual[: len(expected)] == expected
+        matches = len(actual) >= len(expected) and all(
+            p.kind is p.POSITIONAL_ONLY or p.name == own for p, own in zip(declared, actual)
+        )
         if method_name == "forward" and len(actual) >= len(expected):
             role_methods = (
                 required_methods(other)[name] for other in PROTOCOLS[str(get_role(protocol))]

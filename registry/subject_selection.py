@@ -67,6 +67,22 @@ class Selection:
             )
 
 
+@dataclass(frozen=True, kw_only=True)
+class SearchOptions:
+    """What a subject finder is told about one recording.
+
+    Attributes:
+        crop_scale: side of a crop, relative to the length of its subject.
+        selection: the subjects that the user has chosen.
+        work_dir: a folder, perhaps not yet made, in which a finder may keep the state from which an
+            interrupted search resumes; None if there is none.
+    """
+
+    crop_scale: float
+    selection: Selection = field(default_factory=Selection)
+    work_dir: Path | None = None
+
+
 def format_selection(subject: Any) -> str:
     """Return a `SubjectLike` as the text of `parse_selection`.
 

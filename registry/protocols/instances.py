@@ -175,24 +175,24 @@ class SubjectFinder(Protocol):
 
     It is among the detectors, and need not be an ``nn.Module``. Building it should be quick, so
     load any weights when they are first needed. With ``follows_selection = True``, it reads all of
-    ``footage.selection`` itself; otherwise it is asked once for each subject that has a prompt.
+    ``recording.selection`` itself; otherwise it is asked once for each subject that has a prompt.
 
     Attributes:
         fetches_weights: as for a network.
-        follows_prompt: whether it reads ``footage.prompt``; otherwise a prompt is refused.
+        follows_prompt: whether it reads ``recording.prompt``; otherwise a prompt is refused.
     """
 
     fetches_weights: ClassVar[bool] = False
     follows_prompt: ClassVar[bool] = False
 
     @abstractmethod
-    def find(self, footage: Any) -> Subjects:
+    def find(self, recording: Any, /) -> Subjects:
         """Return the subjects of a recording.
 
         Args:
-            footage: a :class:`zoo.tracking.finders.subjects.footage.Footage` of at least one
-            frame.
-                Each iteration over it yields the frames (H, W, 3) uint8 RGB.
+            recording: a ``components.data.media.recording.Recording`` of at least one frame. Each
+                iteration over it yields its ``num_frames`` frames (H, W, 3) uint8 RGB, which play
+                at ``fps``. In a region, they show only that region.
 
         Raises:
             ValueError: the recording does not suit the finder; the message says why.

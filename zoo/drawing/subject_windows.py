@@ -1,8 +1,8 @@
 """The windows that the drawing commands place around the subject of a video or a picture."""
 
-import contextlib
 import threading
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections import deque
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from itertools import islice, pairwise
 
@@ -11,6 +11,7 @@ import numpy as np
 
 from components.data.media.recording import Recording
 from components.data.media.resize import Crop, cut_window
+from components.data.motion.analysis import analyze
 from components.data.motion.moving_background import (
     DISTANCES,
     MovingBackground,
@@ -30,8 +31,8 @@ from zoo.tracking.finders.subjects.find import (
     find_subjects,
     finder_config,
     locate_subject,
+    open_search,
 )
-from zoo.tracking.finders.subjects.footage import Footage
 from zoo.tracking.finders.subjects.keyframes import shrink
 from zoo.tracking.inference.crops.cropping import Cropping
 
@@ -55,17 +56,20 @@ class SubjectWindows:
     def __init__(self, clip: Recording, cropping: Cropping, max_frames: int | None = None) -> None:
         finder = cropping.choose_finder(clip) or finder_config(LABEL_FREE_FINDER)
         self._finder = build(dict(finder), "finder", "detectors")
-        path, fps, selection = clip.path, clip.fps, cropping.select(clip)
+        path = clip.path
+        selection = cropping.select(clip)
         check_classes(self._finder, selection)
         self._labels = selection.labels or selection.learned_labels
         self._crop_scale = cropping.scale
 
-        def read() -> Iterator[Image]:
-            return islice(clip.iter_readable(), max_frames)
-
-        self._read = read
-        with contextlib.closing(Footage(read, fps, self._crop_scale, selection, path)) as footage:
-            self._found = found = find_subjects(self._finder, footage)
+        if max_frames is not None:
+            clip = clip.head(max_frames)
+        elif clip.is_images:
+            deque(clip.iter_readable(), maxlen=0)  # this pass drops the unreadable images
+        self._read = read = partial(iter, clip)
+        with open_search(clip, selection=selection, crop_scale=self._crop_scale) as recording:
+            self._found = found = find_subjects(self._finder, recording)
+            camera = analyze(recording).camera
         if not found.tracks:
             raise ValueError(
                 f"no subject to follow was found in '{path}': {' '.join(found.notes)} If it "
@@ -79,7 +83,7 @@ class SubjectWindows:
             )
         for note in found.notes:
             write_line(with_origin(note, path, "finder_note", "info"))
-        self._boxes = np.empty((footage.num_frames, 4))
+        self._boxes = np.empty((recording.num_frames, 4))
         for track in tracks:
             assert track.crops is not None
             if track is tracks[0]:
@@ -88,9 +92,9 @@ class SubjectWindows:
             self._boxes[track.start : track.frames.stop] = track.crops
         self._shape = next(read()).shape
         self._backdrops = []
-        if not (found.has_rough_masks or footage.camera.takes_photographs):
+        if not (found.has_rough_masks or camera.takes_photographs):
             masked = (track for track in tracks if track.masks)
-            self._backdrops = [Backdrops(read, track, footage.camera.moves) for track in masked]
+            self._backdrops = [Backdrops(read, track, camera.moves) for track in masked]
 
     def window(self, number: int) -> Crop:
         """Return the window (left, top, width, height) of a frame."""

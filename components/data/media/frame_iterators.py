@@ -1,6 +1,6 @@
 """Iterators for `RawClip.images`: they yield each frame, or the error that reading it raised."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -49,6 +49,28 @@ def iter_video_frames(
         yield OSError(
             f"'{reader.path}' is damaged or cut short: {reader.missing} frames are missing"
         )
+
+
+def replace_unreadable(
+    frames: Iterable[Any], on_error: Callable[[Exception], None], *, keeps_count: bool
+) -> Iterator[Any]:
+    """Yield the frames, and pass each error among them to ``on_error``.
+
+    With ``keeps_count``, an error stands for one frame, which the next readable frame replaces, or
+    at the end the last one. All frames then keep their numbers.
+    """
+    last = None
+    num_missing = 0
+    for frame in frames:
+        if isinstance(frame, Exception):
+            on_error(frame)
+            num_missing += keeps_count
+        else:
+            yield from [frame] * (num_missing + 1)
+            last = frame
+            num_missing = 0
+    if last is not None:
+        yield from [last] * num_missing
 
 
 def iter_strided_frames(path: str | Path, stride: int) -> Iterator[Any]:

@@ -3,28 +3,39 @@
 import contextlib
 import re
 from array import array
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from copy import copy
+from dataclasses import replace
 from functools import cached_property
 from itertools import islice
 from pathlib import Path
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Self
 
 import numpy as np
 
 from components.data.media.displayed import read_displayed
 from components.data.media.files import is_single_image, recording_name
 from components.data.media.frame import Frame
-from components.data.media.frame_iterators import list_images
+from components.data.media.frame_cache import FrameCache
+from components.data.media.frame_iterators import (
+    iter_images,
+    iter_video_frames,
+    list_images,
+    replace_unreadable,
+)
+from components.data.media.grayscale import expand_gray
 from components.data.media.image_stack import ImageStack
 from components.data.media.images import Pixels, image_size, read_frame, read_image
 from components.data.media.part import END, check_not_empty, limit, spread
-from components.data.media.resize import fit_affine
+from components.data.media.resize import DEFAULT_CROP_SCALE, fit_affine
 from components.data.media.skipped_files import report_skipped
 from components.data.media.transparency import Colour, read_on
 from components.data.media.video import DEFAULT_FPS, VideoReader
 from registry.findings import Finding
 from registry.instances import PossibleIdSwitch
 from registry.runtime.progress import track_progress, write_line
+from registry.subject_selection import SearchOptions, Selection
+from registry.subjects import Prompt
 from registry.type_aliases import Array
 
 IN_MEMORY = "images"  # names the images that a program gives, in messages and in results
@@ -35,7 +46,8 @@ class Recording:
     """The frames of a video, a multi-page TIFF, an image, a folder of images, or a list of images.
 
     Nothing is decoded before a frame or its size is asked for. Iteration and `read` give frames
-    (H, W, 3) uint8 RGB, and raise OSError for an image that cannot be read.
+    (H, W, 3) uint8 RGB, and raise OSError for an image that cannot be read. `cached`,
+    `transformed`, `head` and `with_search` return views, which share its source.
 
     Args:
         path: the file or folder, after which results are named.
@@ -43,6 +55,7 @@ class Recording:
         name: that of its clips in a dataset; by default, that of the file or folder.
         background: the colour behind transparent pixels; None for the colours stored there.
         as_displayed: whether images are converted to sRGB by their colour profiles.
+        fps: the playback rate of images; a video has its own.
 
     Attributes:
         reader: the video, if it is one.
@@ -54,6 +67,8 @@ class Recording:
         clips: what `iter_frames` takes. Only the crops of several subjects make more than one.
         doubts, doubtful: why a finder doubts those crops, and the moments at which it does.
         is_prepared: whether its frames are such crops.
+        search: what a subject finder is told about it.
+        analysis: the result of `components.data.motion.analysis.analyze`, which keeps it here.
 
     Raises:
         OSError: the file cannot be opened, or the folder has no images.
@@ -68,6 +83,8 @@ class Recording:
     doubts: Sequence[str] = ()
     doubtful: Sequence[PossibleIdSwitch] = ()
     is_prepared: ClassVar[bool] = False
+    search = SearchOptions(crop_scale=DEFAULT_CROP_SCALE)
+    analysis: Any = None  # `motion.analysis.Analysis`, which builds on this package
 
     def __init__(
         self,
@@ -77,9 +94,13 @@ class Recording:
         name: str | None = None,
         background: Colour | None = None,
         as_displayed: bool = False,
+        fps: float = DEFAULT_FPS,
     ) -> None:
-        self.path, self.name = path, name or recording_name(path.absolute())
-        self.background, self._as_displayed = background, as_displayed
+        self.path = path
+        self.name = name or recording_name(path.absolute())
+        self.background = background
+        self._as_displayed = as_displayed
+        self._fps = fps
         if images is None and path.is_dir():
             report_skipped(path, images := list_images(path))
             if not images:
@@ -96,11 +117,62 @@ class Recording:
         self._sizes: Array = np.zeros((len(images), 2), int)  # of those that a pass has read
         self._num_left_out = 0
         self._times_ms: array[float] | None = None  # of a video's frames, as far as a pass came
+        self._num_frames: int | None = None  # as the last complete iteration has counted them
+        # Views set these.
+        self._cache: tuple[FrameCache, Callable[[Exception], None]] | None = None
+        self._transforms: tuple[Callable[[Pixels], Pixels], ...] = ()
+        self._max_frames: int | None = None
 
     @classmethod
-    def of_images(cls, images: Any) -> Recording:
+    def of_images(cls, images: Any, fps: float = DEFAULT_FPS) -> Recording:
         """Return the recording of what a program gives; see `ImageStack`."""
-        return cls(Path(IN_MEMORY), ImageStack(images))
+        return cls(Path(IN_MEMORY), ImageStack(images), fps=fps)
+
+    def cached(self, cache: FrameCache, on_error: Callable[[Exception], None]) -> Self:
+        """Return a view for repeated iteration, which decodes each frame once if all fit the cache.
+
+        Its iteration passes errors to ``on_error`` instead of raising them. A neighbour replaces an
+        unreadable image, so that all frames keep their numbers.
+        """
+        view = self._copy_unmeasured()
+        view._cache = cache, on_error
+        return view
+
+    def transformed(self, transform: Callable[[Pixels], Pixels]) -> Self:
+        """Return a view whose frames pass through a function, which must also take gray (H, W)."""
+        view = self._copy_unmeasured()
+        view._transforms += (transform,)
+        return view
+
+    def head(self, count: int) -> Self:
+        """Return a view of its first frames, at most ``count``."""
+        view = self._copy_unmeasured()
+        view._max_frames = count
+        view.part = range(count)
+        return view
+
+    def with_search(self, **options: Any) -> Self:
+        """Return a view of the same frames, with these fields of `search` replaced."""
+        view = copy(self)
+        view.search = replace(self.search, **options)
+        return view
+
+    def _copy_unmeasured(self) -> Self:
+        """Return a copy without what was measured of the frames, since a view changes them."""
+        view = copy(self)
+        view.analysis = view._num_frames = None
+        vars(view).pop("size", None)
+        return view
+
+    @property
+    def selection(self) -> Selection:
+        """The subjects that the user has chosen."""
+        return self.search.selection
+
+    @property
+    def prompt(self) -> Prompt | None:
+        """The first point or box of the selection."""
+        return next(iter(self.selection.all_prompts), None)
 
     @property
     def is_on_disk(self) -> bool:
@@ -153,8 +225,8 @@ class Recording:
 
     @property
     def fps(self) -> float:
-        """A rate for playback: that of its video, or else 25."""
-        return DEFAULT_FPS if self.reader is None else self.reader.fps
+        """A rate for playback: that of its video, or else 25 unless another was given."""
+        return self._fps if self.reader is None else self.reader.fps
 
     @property
     def stated_fps(self) -> float | None:
@@ -166,6 +238,13 @@ class Recording:
         """About the number of frames in its part, without decoding any; 0 if that is unknown."""
         length = len(self._indices) if self.reader is None else self.reader.expected_length
         return len(limit(self.part, length))
+
+    @property
+    def num_frames(self) -> int:
+        """The exact number of frames that iteration yields; counting them may take a pass."""
+        if self._num_frames is None:
+            return sum(1 for _ in self.iter_gray_or_rgb())
+        return self._num_frames
 
     @property
     def num_unreadable(self) -> int:
@@ -182,15 +261,44 @@ class Recording:
             check_not_empty(part, len(self._indices), self.path)
         elif regions is not None and self.size is not None:
             regions.check_size(self.size, self.path)
-        self.regions, self.part = regions, part
+        self.regions = regions
+        self.part = part
 
     def __iter__(self) -> Iterator[Pixels]:
-        if self.reader is not None:
-            return iter(self.reader)
-        return map(self.read, range(len(self._indices)))
+        return map(expand_gray, self.iter_gray_or_rgb())
+
+    def iter_gray_or_rgb(self) -> Iterator[Pixels]:
+        """Yield the same frames as iteration, except that gray ones may be (H, W)."""
+        count = 0
+        for frame in islice(self._iter_source(), self._max_frames):
+            count += 1
+            yield self._transform(frame)
+        self._num_frames = count
+
+    def _iter_source(self) -> Iterator[Pixels]:
+        """Yield all frames before their transforms, from the cache if that holds them."""
+        numbers = range(len(self._indices))
+        if self._cache is None:
+            if self.reader is None:
+                return map(self._read_source, numbers)
+            return self.reader.iter_gray_or_rgb()
+        if self.reader is None:
+            frames = iter_images(numbers, self._read_source)
+        else:
+            frames = iter_video_frames(self.reader, keep_gray=True)
+        cache, on_error = self._cache
+        return cache.read_through(replace_unreadable(frames, on_error, keeps_count=self.is_images))
+
+    def _transform(self, frame: Pixels) -> Pixels:
+        for transform in self._transforms:
+            frame = transform(frame)
+        return frame
 
     def read(self, t: int) -> Pixels:
         """Return frame ``t``; the images of a folder share one scale if they have over 8 bits."""
+        return self._transform(self._read_source(t))
+
+    def _read_source(self, t: int) -> Pixels:
         if self.reader is not None:
             return self.reader.read(t)
         if self._stack is not None and not (self.images and self._as_displayed):
@@ -203,14 +311,14 @@ class Recording:
 
     def size_of(self, t: int) -> tuple[int, int]:
         """Return the width and height of frame ``t``, from the header of an image file."""
-        if self.images:
+        if self.images and not self._transforms:
             return image_size(self.images[t])
         return self.size or self.read(t).shape[1::-1]
 
     def sample(self, count: int) -> list[Frame]:
         """Return up to ``count`` frames from all over its part, without a full pass."""
         if self.reader is not None:
-            return [Frame(image) for image in self.reader.sample(count, self.part)]
+            return [Frame(self._transform(each)) for each in self.reader.sample(count, self.part)]
         frames = []
         for t in spread(limit(self.part, len(self._indices)), count):
             with contextlib.suppress(OSError):  # the pass over all frames reports it
@@ -220,7 +328,8 @@ class Recording:
     def iter_spaced(self, step: int) -> Iterator[Frame]:
         """Yield every so many frames of its part, as far as they can be read."""
         if self.reader is not None:
-            yield from map(Frame, self.reader.iter_part((self.part or range(END))[::step]))
+            for image in self.reader.iter_part((self.part or range(END))[::step]):
+                yield Frame(self._transform(image))
             return
         for t in limit(self.part, len(self._indices))[::step]:
             with contextlib.suppress(OSError):  # the pass over all frames reports it
@@ -228,7 +337,7 @@ class Recording:
 
     def iter_readable(self) -> Iterator[Pixels]:
         """Yield the frames that can be read; see `iter_frames` for the others."""
-        return iter(self.reader) if self.reader is not None else self._iter_images(0)
+        return iter(self) if self.reader is not None else self._iter_images(0)
 
     def iter_frames(self, clip: int = 0, start: int = 0) -> Iterator[Frame]:
         """Yield the frames of its part but for the first ``start``, with a progress bar.
@@ -259,11 +368,12 @@ class Recording:
         self._times_ms = times_ms = array("d")
         images = reader.iter_part((self.part or range(END))[first:], times_ms, side)
         for image in islice(images, start - first, None):
-            yield Frame(image, affine)
+            yield Frame(self._transform(image), affine)
         check_not_empty(self.part, len(times_ms), self.path)
 
     def _iter_images(self, start: int) -> Iterator[Pixels]:
-        indices, errors = limit(self.part, len(self._indices)), {}
+        indices = limit(self.part, len(self._indices))
+        errors = {}
         for t in indices[start:]:
             try:
                 image = self.read(t)
@@ -282,7 +392,9 @@ class Recording:
             write_line(Finding("unreadable_image", "left out: {problem}", "info", problem=problem))
         kept = [t for t in range(read[-1] + 1) if t not in errors]
         self.images = self.images and [self.images[t] for t in kept]
-        self._sizes, self._indices = self._sizes[kept], self._indices[kept]
+        self._sizes = self._sizes[kept]
+        self._indices = self._indices[kept]
+        self._num_frames = None
         self._num_left_out += len(errors)
 
     # The rest describes the time axis of T frames, once `iter_frames` has been through them.

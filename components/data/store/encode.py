@@ -13,9 +13,9 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.formats.labels import MISSING, VISIBLE
+from components.data.media.frame_cache import CachedVideoFrames
 from components.data.media.grayscale import squeeze_gray
 from components.data.media.resize import Crop, cut_window, source_window
-from components.data.motion.frame_cache import CachedVideoFrames
 from components.data.sources.find_clips import RecordedClip
 from components.data.store.database import open_database
 from components.data.store.subject_tables import encode_subject

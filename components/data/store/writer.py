@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 import cv2
 import numpy as np
 
-from components.data.motion.frame_cache import CachedVideoFrames
+from components.data.media.frame_cache import CachedVideoFrames
 from components.data.store.database import (
     FORMAT_VERSION,
     OPTIONAL_TABLES,

@@ -1,12 +1,12 @@
 """Generated recordings of an animal that walks over a floor."""
 
-import contextlib
+from pathlib import Path
 
 import cv2
 import numpy as np
 
-from zoo.tracking.finders.subjects.find import find_subjects
-from zoo.tracking.finders.subjects.footage import Footage
+from components.data.media.recording import Recording
+from zoo.tracking.finders.subjects.find import find_subjects, open_search
 from zoo.tracking.parts.detectors.motion import Motion
 
 WIDTH, HEIGHT = 240, 180
@@ -37,6 +37,19 @@ def walk(t):
     return WIDTH / 2 + 80 * np.sin(t / 15), HEIGHT / 2 + 50 * np.cos(t / 10)
 
 
+def search_frames(frames, fps=25.0, **options):
+    """Return the context in which a finder searches some frames."""
+    return open_search(Recording.of_images(frames, fps), **options)
+
+
+class GeneratedRecording(Recording):
+    """Gets its frames from a function in each pass, as a video does from its decoder."""
+
+    def __init__(self, read, fps):
+        super().__init__(Path("generated"), [Path("generated")], fps=fps)
+        self._iter_source = read
+
+
 def find_by_motion(read, fps=25.0):
-    with contextlib.closing(Footage(read, fps)) as footage:
-        return find_subjects(Motion(), footage)
+    with open_search(GeneratedRecording(read, fps)) as recording:
+        return find_subjects(Motion(), recording)

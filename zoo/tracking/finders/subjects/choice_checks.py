@@ -4,11 +4,12 @@ from collections.abc import Sequence
 
 import numpy as np
 
+from components.data.media.recording import Recording
+from components.data.motion.analysis import analyze
 from registry.findings import Finding
 from registry.subject_selection import Selection
 from registry.subjects import UNKNOWN, SubjectTrack
 from zoo.tracking.finders.motion.crop_notes import format_frames
-from zoo.tracking.finders.subjects.footage import Footage
 
 MIN_LOST_SECONDS = 0.3  # in all; less is no more than the distance between two keyframes
 CHOOSE_HINT = (
@@ -16,21 +17,21 @@ CHOOSE_HINT = (
 )
 
 
-def describe_lost(tracks: Sequence[SubjectTrack], footage: Footage) -> list[Finding]:
+def describe_lost(tracks: Sequence[SubjectTrack], recording: Recording) -> list[Finding]:
     """Return a warning for each chosen subject that some frames lack, since it may be in them."""
-    selection = footage.selection
-    if not (selection and tracks) or footage.camera.takes_photographs:
+    selection = recording.selection
+    if not (selection and tracks) or analyze(recording).camera.takes_photographs:
         return []
     numbers = {track.subject for track in tracks}
     if selection.takes_all:  # clips without a number are of nobody in particular
         numbers.discard(0)
     findings = []
     for number in sorted(numbers):
-        is_lost = np.ones(footage.num_frames, bool)
-        is_lost[list(footage.blank_frames)] = False
+        is_lost = np.ones(recording.num_frames, bool)
+        is_lost[list(analyze(recording).blank_frames)] = False
         for track in (each for each in tracks if each.subject == number):
             is_lost[track.start : track.frames.stop] = False
-        if is_lost.sum() > MIN_LOST_SECONDS * footage.fps:
+        if is_lost.sum() > MIN_LOST_SECONDS * recording.fps:
             message = (
                 "{name} is not found in {places}. If it is visible there, give a box around it in "
                 "each part where it is: --subject {form}."

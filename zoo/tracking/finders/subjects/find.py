@@ -1,12 +1,15 @@
 """Run a subject finder on a recording, and complete its answer. All commands go through here."""
 
-from collections.abc import Collection, Mapping, Sequence
+import contextlib
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import count, pairwise, repeat
 from typing import Any
 
 import numpy as np
 
+from components.data.media.recording import Recording
+from components.data.motion.analysis import analyze
 from components.data.motion.windows import (
     draw_mask,
     follow_boxes,
@@ -31,7 +34,6 @@ from registry.subjects import (
 from registry.type_aliases import Array
 from zoo.tracking.finders.motion.crop_notes import format_frames
 from zoo.tracking.finders.subjects.choice_checks import describe_lost, describe_unlearned
-from zoo.tracking.finders.subjects.footage import Footage
 
 BOX_HINT = (
     "Try a box around it in a frame where it is large and stands apart: "
@@ -54,43 +56,81 @@ PROMPT_SIZE = (32, 32)  # pixels at which a mask is compared with either
 MIN_REPORTED_ABSENCE = 0.02  # of the frames
 
 
-def find_subjects(finder: SubjectFinder, footage: Footage) -> Subjects:
-    """Return a finder's subjects, each with its crops, and with all notes for the user.
+@contextlib.contextmanager
+def open_search(recording: Recording, **options: Any) -> Iterator[Recording]:
+    """Provide a recording for `find_subjects`: analyzed, and with these `SearchOptions`.
+
+    The temporary file of its downscaled frames is deleted on exit.
+
+    Raises:
+        ValueError: a prompt lies outside its frame, or after the last frame.
+    """
+    recording = recording.with_search(**options)
+    prompts = recording.selection.all_prompts
+    _check_inside(prompts, recording)  # first, since the analysis reads all frames
+    with contextlib.closing(analyze(recording)):
+        last = max((prompt.frame for prompt in prompts), default=0)
+        if 0 < recording.num_frames <= last:
+            raise ValueError(
+                f"the subject is given in frame {last}, but the last frame is "
+                f"{recording.num_frames - 1}. Frames count from 0."
+            )
+        yield recording
+
+
+def _check_inside(prompts: Sequence[Prompt], recording: Recording) -> None:
+    if not prompts or (first := next(iter(recording), None)) is None:
+        return
+    for prompt in prompts:
+        height, width = first.shape[:2]
+        if recording.is_images:  # which may differ in size
+            with contextlib.suppress(OSError, IndexError):  # both are reported later
+                width, height = recording.size_of(prompt.frame)
+        x, y = prompt.center
+        if not (0 <= x < width and 0 <= y < height):
+            raise ValueError(
+                f"the subject is given at ({x:g}, {y:g}), outside the frame of {width} x {height} "
+                "pixels. Count x from the left and y from the top."
+            )
+
+
+def find_subjects(finder: SubjectFinder, recording: Recording) -> Subjects:
+    """Return the subjects in a recording from `open_search`, with their crops and all notes.
 
     Raises:
         ValueError: the finder takes no prompt or not that class, does not suit the recording, or
             gives wrong shapes.
         MissingWeightsError: the recording needs a network that cannot be downloaded.
     """
-    if not footage.num_frames:
+    if not recording.num_frames:
         return Subjects()
     name = finder_name(finder)
     follows_prompt = getattr(finder, "follows_prompt", False)
-    if footage.prompt is not None and name == FILE_FINDER:
+    if recording.prompt is not None and name == FILE_FINDER:
         raise ValueError("your masks say where the subjects are. Give each --subject as a number.")
-    if footage.prompt is not None and not follows_prompt:
+    if recording.prompt is not None and not follows_prompt:
         raise ValueError(f"{name} cannot be told the subject. Add --finder tracked instead.")
-    check_classes(finder, footage.selection)
+    check_classes(finder, recording.selection)
     with advise_on_missing_weights(WITHOUT_DOWNLOAD):
-        found = find_selected(finder, footage)
-    tracks = [_complete(track, footage, name) for track in found.tracks]
-    notes = [*describe_camera(footage.camera), *found.notes]
-    notes += describe_unlearned(tracks, footage.selection)
+        found = find_selected(finder, recording)
+    tracks = [_complete(track, recording, name) for track in found.tracks]
+    notes = [*describe_camera(analyze(recording).camera), *found.notes]
+    notes += describe_unlearned(tracks, recording.selection)
     if name != FILE_FINDER:
-        notes += describe_lost(tracks, footage)
-    if footage.selection.takes_all and name != FILE_FINDER and _has_one_subject(found):
+        notes += describe_lost(tracks, recording)
+    if recording.selection.takes_all and name != FILE_FINDER and _has_one_subject(found):
         notes.append(ONLY_ONE)
-    for number, prompts in footage.selection.prompts.items():
+    for number, prompts in recording.selection.prompts.items():
         own = [track for track in tracks if track.subject in (0, number)]
         doubts = filter(None, (_doubt_prompt(own, prompt) for prompt in prompts))
         found = replace(found, doubt=next(doubts, found.doubt))
     if found.doubt:
         hint = f" {POINTING_HINT}" if follows_prompt else ""
-        if footage.prompt is not None:
+        if recording.prompt is not None:
             hint = f" {BOX_HINT}"
         message = "the subject is uncertain: {doubt}.{subject_hint}"
         notes.append(Finding("uncertain_subject", message, doubt=found.doubt, subject_hint=hint))
-    choice = footage.selection.choice
+    choice = recording.selection.choice
     return replace(found, tracks=tracks, notes=notes, finder=found.finder or name, choice=choice)
 
 
@@ -113,19 +153,19 @@ def check_classes(finder: SubjectFinder, selection: Selection) -> None:
             )
 
 
-def find_selected(finder: SubjectFinder, footage: Footage) -> Subjects:
+def find_selected(finder: SubjectFinder, recording: Recording) -> Subjects:
     """Return the subjects that the user has selected, also with a finder that takes one prompt."""
-    selection = footage.selection
+    selection = recording.selection
     if getattr(finder, "follows_selection", False) is True:
-        return _ask(finder, footage)
+        return _ask(finder, recording)
     if len(selection.all_prompts) > 1:
-        return _ask_for_each(finder, footage)
-    return select_tracks(_ask(finder, footage), footage)
+        return _ask_for_each(finder, recording)
+    return select_tracks(_ask(finder, recording), recording)
 
 
-def select_tracks(found: Subjects, footage: Footage) -> Subjects:
+def select_tracks(found: Subjects, recording: Recording) -> Subjects:
     """Keep the tracks whose numbers the user has chosen; unnumbered ones count in their order."""
-    selection = footage.selection
+    selection = recording.selection
     if not selection.numbers or selection.takes_all:
         return found
     are_several = _overlap(found.tracks)
@@ -133,7 +173,7 @@ def select_tracks(found: Subjects, footage: Footage) -> Subjects:
     numbers = [track.subject or place for place, track in zip(places, found.tracks)]
     selection.check_numbers(numbers)
     tracks = [track for track, number in zip(found.tracks, numbers) if number in selection.numbers]
-    absence = describe_absence(tracks, footage.num_frames, always=True) if are_several else []
+    absence = describe_absence(tracks, recording.num_frames, always=True) if are_several else []
     return replace(found, tracks=tracks, notes=[*found.notes, *absence])
 
 
@@ -148,19 +188,19 @@ def _has_one_subject(found: Subjects) -> bool:
     return bool(found.tracks) and len(numbers) == 1 and not _overlap(found.tracks)
 
 
-def _ask(finder: SubjectFinder, footage: Footage) -> Subjects:
-    found = finder.find(footage)
+def _ask(finder: SubjectFinder, recording: Recording) -> Subjects:
+    found = finder.find(recording)
     if not isinstance(found, Subjects):
         raise ValueError(f"{finder_name(finder)} must return Subjects, not {type(found).__name__}.")
     return found
 
 
-def _ask_for_each(finder: SubjectFinder, footage: Footage) -> Subjects:
+def _ask_for_each(finder: SubjectFinder, recording: Recording) -> Subjects:
     tracks: list[SubjectTrack] = []
     notes: list[str] = []
     doubt = ""
-    for number, (*others, prompt) in footage.selection.prompts.items():
-        found = _ask(finder, footage.with_prompt(prompt))
+    for number, (*others, prompt) in recording.selection.prompts.items():
+        found = _ask(finder, recording.with_search(selection=Selection({1: [prompt]})))
         tracks += [replace(track, subject=number) for track in found.tracks]
         notes += found.notes
         doubt = doubt or found.doubt
@@ -196,11 +236,9 @@ def locate_subject(
         return found.locate(picture)
     candidates = getattr(finder, "candidates", ())  # of one that chooses, as detectors/auto does
     finder = next((each for each in candidates if finder_name(each) == found.finder), finder)
-    footage = Footage(lambda: [picture], fps=1.0, prompt=Selection(learned_labels=tuple(labels)))
-    try:
-        tracks = find_subjects(finder, footage).tracks
-    finally:
-        footage.close()
+    selection = Selection(learned_labels=tuple(labels))
+    with open_search(Recording.of_images([picture], fps=1.0), selection=selection) as recording:
+        tracks = find_subjects(finder, recording).tracks
     return tuple(tracks[0].boxes[0].tolist()) if tracks else None
 
 
@@ -276,20 +314,21 @@ def _meets_prompt(tracks: list[SubjectTrack], prompt: Prompt) -> bool:
     return False
 
 
-def _complete(track: SubjectTrack, footage: Footage, name: str) -> SubjectTrack:
+def _complete(track: SubjectTrack, recording: Recording, name: str) -> SubjectTrack:
     boxes = np.asarray(track.boxes, np.float64)
     if boxes.ndim != 2 or boxes.shape[1] != 4 or not np.isfinite(boxes).all(axis=1).any():
         raise ValueError(f"{name}: the boxes of a track must be (T, 4), and not all NaN.")
-    if track.start < 0 or track.frames.stop > footage.num_frames:
+    if track.start < 0 or track.frames.stop > recording.num_frames:
         raise ValueError(
             f"{name}: a track has the frames {track.start} to {track.frames.stop - 1}, but the "
-            f"recording has {footage.num_frames}."
+            f"recording has {recording.num_frames}."
         )
     if len(track.masks) not in (0, len(boxes)):
         raise ValueError(f"{name}: a track has {len(track.masks)} masks for {len(boxes)} boxes.")
     if track.crops is None:
-        fps = 0.0 if footage.camera.takes_photographs else footage.fps  # each stands alone
-        crops = follow_boxes(boxes, fps, footage.crop_scale)
+        # Photographs are unrelated, so their crops are not smoothed over time.
+        fps = 0.0 if analyze(recording).camera.takes_photographs else recording.fps
+        crops = follow_boxes(boxes, fps, recording.search.crop_scale)
     else:
         crops = np.asarray(track.crops, np.float64)
     if crops.shape != boxes.shape or not np.isfinite(crops).all():

@@ -1,6 +1,5 @@
 """Find the subjects of one region of a recording."""
 
-import contextlib
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import partial
@@ -10,28 +9,25 @@ from typing import Any
 import numpy as np
 
 from components.data.formats.regions import Region
+from components.data.media.recording import Recording
 from registry.protocols import SubjectFinder
 from registry.subject_selection import Selection
 from registry.subjects import Mask, Subjects, SubjectTrack
-from registry.type_aliases import Array
-from zoo.tracking.finders.subjects.find import ONLY_ONE, find_subjects
-from zoo.tracking.finders.subjects.footage import Footage
+from zoo.tracking.finders.subjects.find import ONLY_ONE, find_subjects, open_search
 
 
 def find_in_region(
-    finder: SubjectFinder,
-    read: Callable[[], Iterable[Array]],
-    fps: float,
-    crop_scale: float,
-    region: Region,
+    finder: SubjectFinder, recording: Recording, crop_scale: float, region: Region
 ) -> tuple[Subjects, int]:
     """Return the subjects of a region, at most its number in each frame; and the number of frames.
 
     Boxes and masks are in pixels of the whole frame.
     """
-    with contextlib.closing(Footage(lambda: map(region.cut, read()), fps, crop_scale)) as footage:
-        footage.selection = Selection(takes_all=True)  # the region says how many
-        found, num_frames = find_subjects(finder, footage), footage.num_frames
+    selection = Selection(takes_all=True)  # the region says how many
+    cut = recording.transformed(region.cut)
+    with open_search(cut, selection=selection, crop_scale=crop_scale) as searched:
+        found = find_subjects(finder, searched)
+        num_frames = searched.num_frames
     if not found.tracks and not found.fills_image:
         return Subjects(notes=["no moving subject was found, so it has no clip."]), num_frames
     notes = [note for note in found.notes if note is not ONLY_ONE]  # the user has not asked for all

@@ -8,13 +8,14 @@ from dataclasses import dataclass
 import cv2
 import numpy as np
 
+from components.data.media.recording import Recording
+from components.data.motion.analysis import analyze
 from components.data.motion.foreground import downscale
 from components.data.motion.keyframe_choice import cover_shot, sample_evenly
 from components.data.motion.optical_flow import dense_flow, pixel_grid
 from registry.runtime.progress import track_progress
 from registry.subjects import Box
 from registry.type_aliases import Array
-from zoo.tracking.finders.subjects.footage import Footage
 
 WORKING_SIZE = 960  # pixels of the longer side, to which larger frames are shrunk
 MAX_DENSE_KEYFRAMES = 200  # in a longer recording, they are farther apart
@@ -72,7 +73,7 @@ class Keyframe:
 
 
 def read_keyframes(
-    footage: Footage,
+    recording: Recording,
     interval: float,
     max_interval: float = MAX_INTERVAL_SECONDS,
     count: int | None = None,
@@ -80,42 +81,44 @@ def read_keyframes(
     """Return evenly spaced frames of each shot, with its first and last, and the prompts' frames.
 
     Args:
-        footage: the recording.
+        recording: the frames to choose from.
         interval: seconds between them, in a short recording.
         max_interval: the same in a long one.
         count: return only so many of them, by `sample_evenly`.
     """
-    sparse = min(footage.num_frames / MAX_DENSE_KEYFRAMES, max_interval * footage.fps)
-    step = max(round(interval * footage.fps), sparse, 1)
-    numbers = {t for shot in footage.shots for t in cover_shot(shot, step, footage.blank_frames)}
-    numbers.update(prompt.frame for prompt in footage.selection.all_prompts)
+    sparse = min(recording.num_frames / MAX_DENSE_KEYFRAMES, max_interval * recording.fps)
+    step = max(round(interval * recording.fps), sparse, 1)
+    analysis = analyze(recording)
+    numbers = {t for shot in analysis.shots for t in cover_shot(shot, step, analysis.blank_frames)}
+    numbers.update(prompt.frame for prompt in recording.selection.all_prompts)
     if count is not None:
         numbers = set(sample_evenly(sorted(numbers), count))
-    return read_chosen(footage, numbers, with_motion=numbers)
+    return read_chosen(recording, numbers, with_motion=numbers)
 
 
 def read_chosen(
-    footage: Footage, numbers: Collection[int], with_motion: Collection[int]
+    recording: Recording, numbers: Collection[int], with_motion: Collection[int]
 ) -> list[Keyframe]:
     """Return the frames with these numbers in one pass, and what moves in some of them."""
-    is_video = not footage.camera.takes_photographs
-    pending = deque(_list_compared(footage, t) for t in sorted(with_motion) if is_video)
+    analysis = analyze(recording)
+    is_video = not analysis.camera.takes_photographs
+    pending = deque(_list_compared(recording, t) for t in sorted(with_motion) if is_video)
     compared = {t for _, frames in pending for t in frames}
     keyframes: dict[int, Keyframe] = {}
     small: dict[int, Array] = {}
-    for t, frame in enumerate(track_progress(footage, footage.num_frames, "reading keyframes")):
+    for t, frame in enumerate(track_progress(recording, recording.num_frames, "reading keyframes")):
         if t in numbers:
             encoded = cv2.imencode(".jpg", shrink(frame), (cv2.IMWRITE_JPEG_QUALITY, 95))[1]
-            keyframes[t] = Keyframe(t, footage.get_shot(t), frame.shape[1::-1], encoded)
-            if is_video and footage.camera.moves:  # or else its bars may be a plain wall
-                keyframes[t].picture = footage.picture_box
+            keyframes[t] = Keyframe(t, analysis.get_shot(t), frame.shape[1::-1], encoded)
+            if is_video and analysis.camera.moves:  # or else its bars may be a plain wall
+                keyframes[t].picture = analysis.picture_box
         if t in compared:
             small[t] = downscale(frame)
         while pending and max(pending[0][0], *pending[0][1]) <= t:
             number, frames = pending.popleft()
             own, *neighbours = (small[each] for each in frames)
             if neighbours:
-                keyframes[number].moving = _find_moving_within(footage.picture, own, neighbours)
+                keyframes[number].moving = _find_moving_within(analysis.picture, own, neighbours)
             needed = {each for _, frames in pending for each in frames if each <= t}
             small = {each: small[each] for each in needed}
     return list(keyframes.values())
@@ -128,13 +131,15 @@ def shrink(frame: Array) -> Array:
     return downscale(frame, WORKING_SIZE, cv2.INTER_LINEAR)
 
 
-def _list_compared(footage: Footage, number: int) -> tuple[int, list[int]]:
+def _list_compared(recording: Recording, number: int) -> tuple[int, list[int]]:
     """Return a frame's number, and the frame that it repeats or is, before its neighbours."""
-    numbers = footage.distinct_frames  # the indices below count these
-    gap = max(round(MOTION_SECONDS * footage.fps * len(numbers) / max(footage.num_frames, 1)), 1)
+    analysis = analyze(recording)
+    numbers = analysis.distinct_frames  # the indices below count these
+    distance = MOTION_SECONDS * recording.fps * len(numbers) / max(recording.num_frames, 1)
+    gap = max(round(distance), 1)
     index = bisect_right(numbers, number) - 1
     others = (numbers[other] for other in (index - gap, index + gap) if 0 <= other < len(numbers))
-    return number, [numbers[index], *(t for t in others if t in footage.get_shot(number))]
+    return number, [numbers[index], *(t for t in others if t in analysis.get_shot(number))]
 
 
 def _find_moving_within(

@@ -7,6 +7,7 @@ import cv2
 import numpy as np
 import torch
 
+from components.data.media.recording import Recording
 from components.data.motion.optical_flow import dense_flow, make_fine_flow, pixel_grid
 from components.data.motion.windows import (
     box_centers,
@@ -20,7 +21,6 @@ from components.ops.warp import warp
 from registry.runtime.progress import track_progress
 from registry.subjects import Mask
 from registry.type_aliases import Array
-from zoo.tracking.finders.subjects.footage import Footage
 from zoo.tracking.finders.subjects.keyframes import Keyframe, shrink
 from zoo.tracking.finders.subjects.tracks import find_leaps
 
@@ -31,7 +31,7 @@ MAX_MISMATCH = 12.0  # grey levels; a mask counts less where its image has chang
 
 
 def propagate_masks(
-    footage: Footage,
+    recording: Recording,
     keyframes: Sequence[Keyframe],
     masks: Sequence[Mask | None],
     is_fine: bool = False,
@@ -40,12 +40,12 @@ def propagate_masks(
 
     With ``is_fine``, the flow has twice the resolution, which masks with thin legs need.
     """
-    result: list[Mask | None] = [None] * footage.num_frames
+    result: list[Mask | None] = [None] * recording.num_frames
     for keyframe, mask in zip(keyframes, masks):
         result[keyframe.number] = mask
-    if len(keyframes) == footage.num_frames:
+    if len(keyframes) == recording.num_frames:
         return result
-    frames = track_progress(footage, footage.num_frames, "following the subject")
+    frames = track_progress(recording, recording.num_frames, "following the subject")
     images = (shrink(cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY)) for frame in frames)
     last = next(images)
     for (before, after), is_leap in zip(pairwise(keyframes), find_leaps(masks)):

@@ -6,6 +6,8 @@ from typing import Any
 import cv2
 import numpy as np
 
+from components.data.media.recording import Recording
+from components.data.motion.analysis import analyze
 from components.data.motion.background import median_image
 from components.data.motion.foreground import MIN_CONTRAST, color_difference, edge_strength
 from components.data.store.network_use import announce_network
@@ -14,7 +16,6 @@ from registry.protocols import SubjectFinder
 from registry.subjects import MOTION_FINDER, UNKNOWN, Subjects
 from zoo.tracking.finders.motion.crop_notes import NOTHING_MOVES
 from zoo.tracking.finders.subjects.find import finder_name, select_tracks
-from zoo.tracking.finders.subjects.footage import Footage
 from zoo.tracking.finders.subjects.keyframes import read_keyframes
 from zoo.tracking.finders.subjects.survey import NUM_CUE_FRAMES, NUM_FRAMES, Survey
 
@@ -35,7 +36,7 @@ LENGTH_PERCENTILE = 90
 
 
 def route(
-    footage: Footage,
+    recording: Recording,
     motion: SubjectFinder,
     features: SubjectFinder,
     tracked: Any = None,
@@ -44,56 +45,56 @@ def route(
     """Return the subjects that the most suitable of these finders sees.
 
     Args:
-        footage: the recording, with the user's selection.
+        recording: with the user's selection.
         motion: for a static camera. It is asked first, since it needs no network.
         features: for the rest, if there is no `tracked`, and for a laboratory where `motion` fails.
         tracked: a ``detectors/tracked``, for everything but a laboratory's recordings.
         student: a ``detectors/student``, which takes the long ones among these if it can.
     """
-    is_told = footage.prompt is not None or footage.selection.labels
-    is_static = not is_told and (_is_tiny(footage) or _has_one_background(footage))
-    static = _ask(motion, footage) if is_static else None
+    is_told = recording.prompt is not None or recording.selection.labels
+    is_static = not is_told and (_is_tiny(recording) or _has_one_background(recording))
+    static = _ask(motion, recording) if is_static else None
     if tracked is None:
-        return _improve(static, features, footage)
-    if static and _needs_no_network(static, footage) and not _list_learned(footage):
-        return select_tracks(_improve(static, features, footage), footage)
+        return _improve(static, features, recording)
+    if static and _needs_no_network(static, recording) and not _list_learned(recording):
+        return select_tracks(_improve(static, features, recording), recording)
     announce_network()
     survey = tracked.start_survey()
-    if static and _keeps_static(static, footage, survey, tracked):
-        return select_tracks(_improve(static, features, footage), footage)
-    attempt: Subjects = student.follow(footage, survey) if student else Subjects()
+    if static and _keeps_static(static, recording, survey, tracked):
+        return select_tracks(_improve(static, features, recording), recording)
+    attempt: Subjects = student.follow(recording, survey) if student else Subjects()
     if attempt.tracks:
         return attempt
-    found: Subjects = tracked.follow(footage, survey, must_find=static is None)
+    found: Subjects = tracked.follow(recording, survey, must_find=static is None)
     if static and not found.tracks:
-        found = select_tracks(static, footage)
+        found = select_tracks(static, recording)
     return replace(found, notes=[*attempt.notes, *found.notes])
 
 
-def _improve(static: Subjects | None, features: SubjectFinder, footage: Footage) -> Subjects:
+def _improve(static: Subjects | None, features: SubjectFinder, recording: Recording) -> Subjects:
     """Return the answer for a static camera if it is sure, and otherwise ask the other finder."""
     if static is not None:
         codes = [note.code for note in static.notes if isinstance(note, Finding)]
-        is_sure = not static.doubt and (NOTHING_MOVES.code not in codes or _is_blank(footage))
-        if is_sure or _is_tiny(footage):
+        is_sure = not static.doubt and (NOTHING_MOVES.code not in codes or _is_blank(recording))
+        if is_sure or _is_tiny(recording):
             return static
-    found = _ask(features, footage)
+    found = _ask(features, recording)
     # the answer for a static camera stands, unless the other is clear
     return static if static is not None and (found.doubt or not found.tracks) else found
 
 
-def _keeps_static(static: Subjects, footage: Footage, survey: Survey, tracked: Any) -> bool:
+def _keeps_static(static: Subjects, recording: Recording, survey: Survey, tracked: Any) -> bool:
     """Return whether the answer for a static camera stands, by a few keyframes.
 
     All keyframes of an hour in a laboratory would take gigabytes.
     """
-    is_laboratory = _needs_no_network(static, footage)
-    hides_background = static.tracks and _measure_length(static, footage) >= LARGE_LENGTH
+    is_laboratory = _needs_no_network(static, recording)
+    hides_background = static.tracks and _measure_length(static, recording) >= LARGE_LENGTH
     if not is_laboratory and (static.doubt or hides_background):
         return False
-    learned = _list_learned(footage)
+    learned = _list_learned(recording)
     count = NUM_CUE_FRAMES if learned else NUM_FRAMES
-    sample = read_keyframes(footage, tracked.interval, tracked.max_interval, count)
+    sample = read_keyframes(recording, tracked.interval, tracked.max_interval, count)
     if learned and survey.find_class(sample, learned):
         return False
     if is_laboratory:
@@ -104,49 +105,52 @@ def _keeps_static(static: Subjects, footage: Footage, survey: Survey, tracked: A
     return not survey.knows_subject(sample, share=0)
 
 
-def _list_learned(footage: Footage) -> list[str]:
+def _list_learned(recording: Recording) -> list[str]:
     """Return the detector's classes that a model has learned, unless the user has chosen."""
-    selection = footage.selection
+    selection = recording.selection
     return [] if selection else [each for each in selection.learned_labels if each != UNKNOWN]
 
 
-def _needs_no_network(static: Subjects, footage: Footage) -> bool:
+def _needs_no_network(static: Subjects, recording: Recording) -> bool:
     """Return whether a static camera's recording is like a laboratory's, or has too few pixels."""
-    seconds = max(footage.num_frames / footage.fps, 1)
+    seconds = max(recording.num_frames / recording.fps, 1)
     is_steady = len(static.tracks) <= MAX_TRACKS_PER_SECOND * seconds
-    has_small_subjects = is_steady and _measure_length(static, footage) < SMALL_LENGTH
-    return has_small_subjects or _is_monochrome(footage) or _is_tiny(footage)
+    has_small_subjects = is_steady and _measure_length(static, recording) < SMALL_LENGTH
+    return has_small_subjects or _is_monochrome(recording) or _is_tiny(recording)
 
 
-def _measure_length(static: Subjects, footage: Footage) -> float:
+def _measure_length(static: Subjects, recording: Recording) -> float:
     """Return the length of the longest subject that motion shows; infinite without a sure one."""
     if static.doubt or not static.tracks:
         return np.inf
     lengths = np.concatenate([track.boxes[:, 2:].max(axis=1) for track in static.tracks])
-    side = min(footage.picture_samples.shape[1:3]) * footage.small.scale
+    analysis = analyze(recording)
+    side = min(analysis.picture_samples.shape[1:3]) * analysis.small.scale
     return float(np.nanpercentile(lengths, LENGTH_PERCENTILE) / side)
 
 
-def _is_monochrome(footage: Footage) -> bool:
-    frame = footage.picture_samples[len(footage.picture_samples) // 2].astype(np.float32)
+def _is_monochrome(recording: Recording) -> bool:
+    samples = analyze(recording).picture_samples
+    frame = samples[len(samples) // 2].astype(np.float32)
     hues = frame - frame.mean(axis=-1, keepdims=True)
     return bool(hues.std(axis=(0, 1)).mean() < MIN_COLOUR)
 
 
-def _ask(finder: SubjectFinder, footage: Footage) -> Subjects:
+def _ask(finder: SubjectFinder, recording: Recording) -> Subjects:
     if finder_name(finder) != MOTION_FINDER:  # any other may load one
         announce_network()
-    found = finder.find(footage)
+    found = finder.find(recording)
     return replace(found, finder=found.finder or finder_name(finder))
 
 
-def _has_one_background(footage: Footage) -> bool:
-    camera = footage.camera
+def _has_one_background(recording: Recording) -> bool:
+    camera = analyze(recording).camera
     if camera.takes_photographs:
         return False
     if camera.is_static:
         return True
-    frames = footage.picture_samples[:: max(len(footage.samples) // NUM_COMPARED_FRAMES, 1)]
+    samples = analyze(recording).picture_samples
+    frames = samples[:: max(len(samples) // NUM_COMPARED_FRAMES, 1)]
     background = median_image(frames)
     shares = []
     for frame in frames:
@@ -157,10 +161,11 @@ def _has_one_background(footage: Footage) -> bool:
     return bool(np.percentile(shares, CUT_PERCENTILE if camera.cuts else 50) <= MAX_CHANGED_CELLS)
 
 
-def _is_tiny(footage: Footage) -> bool:
+def _is_tiny(recording: Recording) -> bool:
     """Return whether frames have too little detail for a network."""
-    return bool(max(footage.samples.shape[1:3]) < MIN_FRAME_SIZE)
+    return bool(max(analyze(recording).samples.shape[1:3]) < MIN_FRAME_SIZE)
 
 
-def _is_blank(footage: Footage) -> bool:
-    return bool((edge_strength(footage.samples[0]) > 2 * MIN_CONTRAST).mean() < MIN_EDGE_PIXELS)
+def _is_blank(recording: Recording) -> bool:
+    edges = edge_strength(analyze(recording).samples[0])
+    return bool((edges > 2 * MIN_CONTRAST).mean() < MIN_EDGE_PIXELS)

@@ -8,11 +8,12 @@ from functools import cache, partial
 from itertools import groupby
 from typing import Any
 
+from components.data.media.recording import Recording
+from components.data.motion.analysis import analyze
 from components.data.motion.keyframe_choice import sample_evenly
 from registry.subjects import UNKNOWN, Candidate, Mask, Prompt
 from zoo.tracking.finders.subjects.appearance import Appearance, View
 from zoo.tracking.finders.subjects.following import follow_subject, segment_box
-from zoo.tracking.finders.subjects.footage import Footage
 from zoo.tracking.finders.subjects.keyframes import Keyframe
 from zoo.tracking.finders.subjects.survey import NUM_FRAMES, Survey, is_same_subject
 
@@ -29,7 +30,7 @@ class ShotSearch:
     """Collects the subjects of a recording.
 
     Args:
-        footage: the recording, with the user's selection.
+        recording: with the user's selection.
         survey: names the subjects.
         segmenter: a ``VideoSegmenter``, which follows them.
         advance: is called once for each keyframe that is done.
@@ -43,14 +44,14 @@ class ShotSearch:
     """
 
     def __init__(
-        self, footage: Footage, survey: Survey, segmenter: Any, advance: Callable[[], object]
+        self, recording: Recording, survey: Survey, segmenter: Any, advance: Callable[[], object]
     ) -> None:
         self.masks: dict[int, dict[int, Mask | None]] = defaultdict(dict)
         self.candidates: list[Candidate] = []
         self.taken: dict[int, list[Candidate]] = defaultdict(list)
         self.restarts: dict[int, list[int]] = defaultdict(list)
         self.rival_frames: list[int] = []
-        self._footage = footage
+        self._recording = recording
         self._survey = survey
         self._segmenter = segmenter
         self._advance = advance
@@ -68,7 +69,7 @@ class ShotSearch:
         if self._has_prompt(keyframes):
             self._search_prompted(keyframes)
             return
-        selection = self._footage.selection
+        selection = self._recording.selection
         candidates = self._survey.find_candidates(keyframes)
         self.candidates += candidates
         chosen = self._choose(keyframes, candidates)
@@ -99,7 +100,7 @@ class ShotSearch:
 
     def check_selection(self) -> None:
         """Raise ValueError if no shot has a subject of a chosen number or class."""
-        selection = self._footage.selection
+        selection = self._recording.selection
         selection.check_numbers([each.number for each in self.candidates])
         for subject, label in enumerate(selection.labels, 1):
             if subject not in self.taken:
@@ -112,20 +113,20 @@ class ShotSearch:
 
     def get_candidate(self, subject: int, frame: int) -> Candidate | None:
         """Return what a subject is in the shot of a frame; None if it was not looked for there."""
-        cuts = self._footage.camera.cuts
+        cuts = analyze(self._recording).camera.cuts
         shot = bisect_right(cuts, frame)
         taken = self.taken.get(subject, ())
         return next((each for each in taken if bisect_right(cuts, each.frame) == shot), None)
 
     def _has_prompt(self, keyframes: Sequence[Keyframe]) -> bool:
-        prompts = self._footage.selection.all_prompts
+        prompts = self._recording.selection.all_prompts
         return any(prompt.frame in keyframes[0].shot for prompt in prompts)
 
     def _choose(
         self, keyframes: Sequence[Keyframe], candidates: Sequence[Candidate]
     ) -> dict[int, Candidate]:
         """Return by subject what the selection means in a shot without prompts."""
-        selection = self._footage.selection
+        selection = self._recording.selection
         if selection.takes_all or selection.numbers:
             numbers = [c.number for c in candidates] if selection.takes_all else selection.numbers
             return {each.number: each for each in candidates if each.number in numbers}
@@ -151,7 +152,7 @@ class ShotSearch:
         return next(filter(None, found), None)
 
     def _note_rivals(self, keyframes: Sequence[Keyframe], label: str) -> None:
-        selection = self._footage.selection
+        selection = self._recording.selection
         if selection or not selection.learned_choice:
             return
         for keyframe in sample_evenly(keyframes, NUM_FRAMES):
@@ -160,7 +161,7 @@ class ShotSearch:
 
     def _search_prompted(self, keyframes: Sequence[Keyframe]) -> None:
         found = []
-        for subject, all_prompts in self._footage.selection.prompts.items():
+        for subject, all_prompts in self._recording.selection.prompts.items():
             prompts = [prompt for prompt in all_prompts if prompt.frame in keyframes[0].shot]
             self._follow_prompts(subject, keyframes, prompts)
             if views := self._sample_views(subject, keyframes, [each.frame for each in prompts]):
@@ -249,7 +250,7 @@ class ShotSearch:
 
     def _divide(self, keyframes: Sequence[Keyframe]) -> Iterator[list[Keyframe]]:
         """Yield consecutive keyframes in pieces that are short enough for one survey."""
-        length = MAX_SURVEYED_SECONDS * self._footage.fps
+        length = MAX_SURVEYED_SECONDS * self._recording.fps
         start = keyframes[0].number
         for _, piece in groupby(keyframes, lambda each: (each.number - start) // length):
             yield list(piece)
@@ -258,14 +259,14 @@ class ShotSearch:
         masks = self.masks[subject]
         runs = groupby(keyframes, lambda each: masks.get(each.number) is None)
         gaps = [list(run) for is_lost, run in runs if is_lost]
-        min_frames = MIN_SEARCHED_SECONDS * self._footage.fps
+        min_frames = MIN_SEARCHED_SECONDS * self._recording.fps
         return [gap for gap in gaps if gap[-1].number - gap[0].number >= min_frames]
 
     def _follow(
         self, subject: int, keyframes: Sequence[Keyframe], prompts: Sequence[Prompt], gives_up: bool
     ) -> list[int]:
         """Store the masks that follow from a prompt; return the frames that have got one."""
-        patience = PATIENCE_SECONDS * self._footage.fps if gives_up else math.inf
+        patience = PATIENCE_SECONDS * self._recording.fps if gives_up else math.inf
         masks = self.masks[subject]
         for number, mask in follow_subject(self._segmenter, keyframes, prompts, patience):
             masks[number] = mask

@@ -6,6 +6,8 @@ from itertools import pairwise
 import cv2
 import numpy as np
 
+from components.data.media.recording import Recording
+from components.data.motion.analysis import analyze
 from components.data.motion.keyframe_choice import sample_evenly
 from components.data.motion.windows import box_centers
 from registry.findings import Finding
@@ -13,7 +15,6 @@ from registry.subjects import Mask, SubjectTrack
 from registry.type_aliases import Array
 from zoo.tracking.finders.motion.crop_notes import format_frames
 from zoo.tracking.finders.subjects.find import describe_absence
-from zoo.tracking.finders.subjects.footage import Footage
 
 MAX_GAP_SECONDS = 0.7  # for which a subject may be hidden within one track
 MIN_TRACK_SECONDS = 0.3
@@ -41,13 +42,16 @@ def find_leaps(masks: Sequence[Mask | None]) -> Array:
 
 
 def link_masks(
-    masks: Sequence[Mask | None], footage: Footage, subject: int = 0, starts: Collection[int] = ()
+    masks: Sequence[Mask | None],
+    recording: Recording,
+    subject: int = 0,
+    starts: Collection[int] = (),
 ) -> list[SubjectTrack]:
     """Return a track for each run of masks within a shot; a short gap does not end it.
 
     Args:
-        masks: one for each frame of the footage.
-        footage: the recording.
+        masks: one for each frame of the recording.
+        recording: gives the cuts and the frame rate.
         subject: the number of the tracks' subject.
         starts: further frames at which a new track begins.
     """
@@ -55,16 +59,17 @@ def link_masks(
     seen = np.flatnonzero(np.isfinite(boxes[:, 0]))
     if not len(seen):
         return []
-    if footage.camera.takes_photographs:  # one clip, if all of them show a subject
+    camera = analyze(recording).camera
+    if camera.takes_photographs:  # one clip, if all of them show a subject
         ends = np.diff(seen) > 1
         min_frames = 1.0
     else:
-        parts = np.searchsorted(sorted({*footage.camera.cuts, *starts}), seen, side="right")
-        ends = (np.diff(seen) > MAX_GAP_SECONDS * footage.fps + 1) | (np.diff(parts) > 0)
+        parts = np.searchsorted(sorted({*camera.cuts, *starts}), seen, side="right")
+        ends = (np.diff(seen) > MAX_GAP_SECONDS * recording.fps + 1) | (np.diff(parts) > 0)
         is_far = _measure_steps(boxes[seen]) > MAX_LEAP
-        may_differ = is_far | _is_at_border(boxes[seen[:-1]], footage)
+        may_differ = is_far | _is_at_border(boxes[seen[:-1]], recording)
         ends |= (np.diff(seen) > 1) & may_differ
-        min_frames = min(MIN_TRACK_SECONDS * footage.fps, footage.num_frames)
+        min_frames = min(MIN_TRACK_SECONDS * recording.fps, recording.num_frames)
     runs = [slice(run[0], run[-1] + 1) for run in np.split(seen, np.flatnonzero(ends) + 1)]
     return [
         SubjectTrack(start=int(run.start), boxes=boxes[run], masks=masks[run], subject=subject)
@@ -74,10 +79,10 @@ def link_masks(
 
 
 def describe_missing(
-    tracks: Sequence[SubjectTrack], footage: Footage, skipped: Collection[int] = ()
+    tracks: Sequence[SubjectTrack], recording: Recording, skipped: Collection[int] = ()
 ) -> list[str]:
     """Return findings on the frames that lack a subject, apart from the `skipped` ones."""
-    findings = describe_absence(tracks, footage.num_frames, always=True, skipped=skipped)
+    findings = describe_absence(tracks, recording.num_frames, always=True, skipped=skipped)
     covered = {t for track in tracks for t in track.frames}.difference(skipped)
     for number in sorted({track.subject for track in tracks}):
         own = {t for track in tracks if track.subject == number for t in track.frames}
@@ -101,15 +106,15 @@ def describe_brief(numbers: Iterable[int], tracks: Sequence[SubjectTrack]) -> li
     return [Finding("brief_subject", message, number=number) for number in sorted(missing)]
 
 
-def describe_tracks(tracks: Sequence[SubjectTrack], footage: Footage) -> list[str]:
+def describe_tracks(tracks: Sequence[SubjectTrack], recording: Recording) -> list[str]:
     """Return `describe_missing`, and a finding on the frames where the subject may change."""
-    findings = describe_missing(tracks, footage)
-    prompted = {prompt.frame for prompt in footage.selection.all_prompts}
+    findings = describe_missing(tracks, recording)
+    prompted = {prompt.frame for prompt in recording.selection.all_prompts}
     returns = [
         later.start
         for earlier, later in pairwise(sorted(tracks, key=lambda each: (each.subject, each.start)))
         if earlier.subject == later.subject
-        and not any(earlier.start < cut <= later.start for cut in footage.camera.cuts)
+        and not any(earlier.start < cut <= later.start for cut in analyze(recording).camera.cuts)
         and any(prompted.isdisjoint(each.frames) for each in (earlier, later))
     ]
     if returns:
@@ -148,9 +153,9 @@ def _has_pieces(mask: Mask) -> bool:
     return bool((areas >= MIN_PIECE_AREA * areas.max(initial=0)).sum() > 1)
 
 
-def _is_at_border(boxes: Array, footage: Footage) -> Array:
+def _is_at_border(boxes: Array, recording: Recording) -> Array:
     """Return for each of boxes (N, 4) whether its subject may be leaving the picture."""
-    corner, size = np.reshape(footage.picture_box, (2, 2))
+    corner, size = np.reshape(analyze(recording).picture_box, (2, 2))
     margins = np.hstack((boxes[:, :2] - corner, corner + size - boxes[:, :2] - boxes[:, 2:]))
     return np.asarray(margins.min(axis=1) < BORDER_SHARE * size.min())
 

@@ -2,10 +2,10 @@
 
 from typing import Any
 
+from components.data.media.recording import Recording
 from registry.protocols import SubjectFinder
 from registry.roles import DETECTORS
 from registry.subjects import Subjects
-from zoo.tracking.finders.subjects.footage import Footage
 from zoo.tracking.finders.subjects.routing import route
 from zoo.tracking.parts.detectors.features import Features
 from zoo.tracking.parts.detectors.motion import Motion
@@ -38,11 +38,11 @@ class Auto:
         self.moving: Any = moving or Features()
         self.candidates = self.moving, self.static
 
-    def find(self, footage: Footage) -> Subjects:
+    def find(self, recording: Recording) -> Subjects:
         """Return the subjects of the finder that suits the recording.
 
         Raises:
             ConfigError: the finder that suits it has weights, which cannot be downloaded.
             ValueError: the user has pointed, and the images have different sizes.
         """
-        return route(footage, self.static, self.moving)
+        return route(recording, self.static, self.moving)

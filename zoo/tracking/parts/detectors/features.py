@@ -6,10 +6,11 @@ from collections.abc import Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
+from components.data.media.recording import Recording
+from components.data.motion.analysis import analyze
 from registry.findings import Finding
 from registry.roles import DETECTORS
 from registry.subjects import POINTING_HINT, Mask, Prompt, Subjects
-from zoo.tracking.finders.subjects.footage import Footage
 from zoo.tracking.finders.subjects.keyframes import Keyframe, read_keyframes
 from zoo.tracking.finders.subjects.tracks import describe_tracks, jumps_often, link_masks
 
@@ -57,30 +58,30 @@ class Features:
             raise ValueError("layers must not be empty, and interval must be above 0.")
         self.name, self.weights, self.layers, self.interval = name, weights, layers, interval
 
-    def find(self, footage: Footage) -> Subjects:
+    def find(self, recording: Recording) -> Subjects:
         """Return the subject, with a track for each shot and each time that it comes into view.
 
         Raises:
             ConfigError: the weights are not cached, and cannot be downloaded.
         """
-        return self.find_outlined(footage)
+        return self.find_outlined(recording)
 
-    def find_outlined(self, footage: Footage, redraw: Redraw | None = None) -> Subjects:
+    def find_outlined(self, recording: Recording, redraw: Redraw | None = None) -> Subjects:
         """Return what `find` does; `redraw` makes the outlines in place of GrabCut."""
         # these import torch, which a static camera does not need
         from zoo.tracking.finders.subjects.outlines import draw_outlines, snap_to_colours
         from zoo.tracking.finders.subjects.propagation import propagate_masks
 
         backbone = self._backbone
-        keyframes = read_keyframes(footage, self.interval)
-        coarse = self._find_coarse(keyframes, footage.prompt)
-        is_known = footage.prompt is not None or coarse.motion >= MIN_MOTION
+        keyframes = read_keyframes(recording, self.interval)
+        coarse = self._find_coarse(keyframes, recording.prompt)
+        is_known = recording.prompt is not None or coarse.motion >= MIN_MOTION
         key_masks: list[Mask | None] = []
         if is_known or coarse.salience >= MIN_SALIENCE:
             key_masks = draw_outlines(backbone, keyframes, coarse.scores, redraw or snap_to_colours)
         tracks = []
         if any(key_masks):
-            tracks = link_masks(propagate_masks(footage, keyframes, key_masks), footage)
+            tracks = link_masks(propagate_masks(recording, keyframes, key_masks), recording)
         if not tracks:
             message = "no subject stands out, so the whole image is used. {subject_hint}"
             note = Finding("no_subject", message, "info", subject_hint=POINTING_HINT)
@@ -88,9 +89,9 @@ class Features:
         doubt = ""
         if not is_known and coarse.salience < SURE_SALIENCE:
             doubt = "nothing moves clearly against the background, and nothing stands out clearly"
-        elif not footage.camera.takes_photographs and jumps_often(key_masks):
+        elif not analyze(recording).camera.takes_photographs and jumps_often(key_masks):
             doubt = "its outline often jumps in size"
-        notes = describe_tracks(tracks, footage)
+        notes = describe_tracks(tracks, recording)
         return Subjects(tracks=tracks, notes=notes, doubt=doubt)
 
     def suggest(self, keyframes: Sequence[Keyframe], prompt: Prompt | None) -> list[Mask | None]:

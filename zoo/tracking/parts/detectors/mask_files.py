@@ -10,12 +10,12 @@ import numpy as np
 from PIL import Image
 
 from components.data.media.frame_iterators import list_images
+from components.data.media.recording import Recording
 from registry.findings import Finding
 from registry.roles import DETECTORS
 from registry.subjects import GIVEN_MASKS, Mask, Subjects
 from registry.type_aliases import Array
 from zoo.tracking.finders.motion.crop_notes import format_frames
-from zoo.tracking.finders.subjects.footage import Footage
 from zoo.tracking.finders.subjects.tracks import describe_brief, describe_missing, link_masks
 
 MAX_SUBJECTS = 32  # a mask with more values is one subject with soft edges
@@ -50,27 +50,27 @@ class MaskFiles:
             raise FileNotFoundError(f"there is no folder '{folder}'. Give that of the PNG masks.")
         self.folder = Path(folder)
 
-    def find(self, footage: Footage) -> Subjects:
+    def find(self, recording: Recording) -> Subjects:
         """Return all subjects of the masks.
 
         Raises:
             ValueError: the files do not match the frames, cannot be read, or are all empty.
         """
-        folder = self.locate(footage.path)
-        files = _match_frames(folder, footage)
-        masks: dict[int, list[Mask | None]] = defaultdict(lambda: [None] * footage.num_frames)
-        for t, frame in enumerate(footage):
+        folder = self.locate(recording.path if recording.is_on_disk else None)
+        files = _match_frames(folder, recording)
+        masks: dict[int, list[Mask | None]] = defaultdict(lambda: [None] * recording.num_frames)
+        for t, frame in enumerate(recording):
             for value, mask in _read_masks(files[t], frame) if t in files else ():
                 masks[value][t] = mask
         numbered = enumerate(sorted(masks), 1)
-        tracks = [each for n, value in numbered for each in link_masks(masks[value], footage, n)]
+        tracks = [each for n, value in numbered for each in link_masks(masks[value], recording, n)]
         if not tracks:
             raise ValueError(
                 f"the masks in '{folder}' show no subject in enough consecutive frames. Give one "
                 "for each frame, with the subject in white on black."
             )
-        missing = set(range(footage.num_frames)).difference(files)
-        notes = describe_missing(tracks, footage, skipped=missing)
+        missing = set(range(recording.num_frames)).difference(files)
+        notes = describe_missing(tracks, recording, skipped=missing)
         if missing:
             places = format_frames(sorted(missing))
             notes.append(Finding("missing_masks", MISSING_FILES, folder=folder, places=places))
@@ -98,23 +98,23 @@ class MaskFiles:
         return next(filter(Path.is_dir, (self.folder / name for name in names)), self.folder)
 
 
-def _match_frames(folder: Path, footage: Footage) -> dict[int, Path]:
+def _match_frames(folder: Path, recording: Recording) -> dict[int, Path]:
     """Return the file of each frame that has one."""
     files = [file for file in list_images(folder) if file.suffix.lower() == ".png"]
     if not files:
         raise ValueError(f"'{folder}' has no PNG file, and no folder named as the recording.")
-    images = list_images(footage.path) if footage.path else []
+    images = list_images(recording.path) if recording.is_on_disk else []
     frames = {name: t for t, image in enumerate(images) for name in (image.stem, image.name)}
     if all(file.stem in frames for file in files):
         return {frames[file.stem]: file for file in files}
-    if len(files) == footage.num_frames:
+    if len(files) == recording.num_frames:
         return dict(enumerate(files))
     matched: dict[int, Path] = {}
     for file in files:
         numbers = [int(digits) for digits in re.findall(r"\d+", file.stem)]
-        if images or not numbers or numbers[-1] >= footage.num_frames or numbers[-1] in matched:
+        if images or not numbers or numbers[-1] >= recording.num_frames or numbers[-1] in matched:
             raise ValueError(
-                f"'{folder}' has {len(files)} masks for {footage.num_frames} frames, and it is "
+                f"'{folder}' has {len(files)} masks for {recording.num_frames} frames, and it is "
                 f"unclear which frame '{file.name}' shows. Name each mask as its image, or by its "
                 "frame's number in a video, from 0."
             )

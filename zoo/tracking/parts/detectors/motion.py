@@ -11,6 +11,8 @@ from functools import partial
 import numpy as np
 
 from components.data.media.grayscale import squeeze_gray
+from components.data.media.recording import Recording
+from components.data.motion.analysis import analyze
 from components.data.motion.background import inpaint_foreground
 from components.data.motion.blobs import Blob, group_blobs, mask_blobs
 from components.data.motion.camera import (
@@ -49,7 +51,6 @@ from zoo.tracking.finders.motion.subject_tracks import (
     typical_size,
 )
 from zoo.tracking.finders.subjects.find import describe_absence
-from zoo.tracking.finders.subjects.footage import Footage
 
 MAX_STATIC_CHANGE = 0.2  # fraction of pixels that differ from the background under a static camera
 MIN_SUBJECT_LENGTH = 30  # pixels of the original; shorter subjects get a warning
@@ -105,18 +106,20 @@ class Motion:
     def __init__(self, *, min_frames: int = 16) -> None:
         self.min_frames = min_frames
 
-    def find(self, footage: Footage) -> Subjects:
+    def find(self, recording: Recording) -> Subjects:
         """Return the subjects; the notes name the frames in which a crop is unsure.
 
         Raises:
             ValueError: the frames differ in size.
         """
-        if not footage.has_one_size:
+        analysis = analyze(recording)
+        if not analysis.has_one_size:
             raise ValueError(
                 "the images have different sizes, so they are not frames of one recording. To use "
                 "whole images, give `predict` --no-crop, or `prepare video` --set autocrop=false."
             )
-        samples, fps = footage.samples, footage.fps
+        samples = analysis.samples
+        fps = recording.fps
         background, threshold = estimate_background(samples)
         change = changed_fraction(samples, background)
         changes_much = change > MAX_STATIC_CHANGE
@@ -125,9 +128,9 @@ class Motion:
         is_unsteady = changes_much and is_static  # as when frames have too little in common
         notes: list[str] = [] if is_static else [MOVING_CAMERA_NOTE]
         if is_static:
-            found = _subtract(footage, background, threshold)
+            found = _subtract(recording, background, threshold)
         else:
-            found = _Detections(list(camera_compensated_blobs(footage.small, fps)))
+            found = _Detections(list(camera_compensated_blobs(analysis.small, fps)))
         if not any(found.blobs):
             if found.occluders:
                 note = "only light and shadows change in it, so the whole image is used."
@@ -136,7 +139,7 @@ class Motion:
             return Subjects(notes=[*notes, note])
         size = background.shape[1], background.shape[0]
         tracks, multiple = _link(found, fps, is_static)
-        min_frames = min(self.min_frames, footage.num_frames)
+        min_frames = min(self.min_frames, recording.num_frames)
         tracks = [track for track in tracks if len(track.blobs) >= min_frames]
         if not tracks:
             note = (
@@ -146,7 +149,8 @@ class Motion:
         is_busy = not multiple and change > MIN_BUSY_CHANGE and _is_busy(found.blobs, size[0])
         doubt = "things move all over the image" if is_busy else ""
         crops = [
-            track_boxes(track, size, fps, footage.crop_scale, not multiple) for track in tracks
+            track_boxes(track, size, fps, recording.search.crop_scale, not multiple)
+            for track in tracks
         ]
         if not multiple and min(boxes[0, 2] for boxes in crops) > 0.9 * max(size):
             note = "the subject fills the image, so the whole image is used."
@@ -156,7 +160,7 @@ class Motion:
                 fills_image=True,
                 scene=inpaint_foreground(background, samples) if is_static else None,
             )
-        scale = footage.small.scale
+        scale = analysis.small.scale
         erase = partial(isolate_subject, background=background, threshold=threshold)
         subjects = [
             SubjectTrack(
@@ -170,9 +174,9 @@ class Motion:
             for track, boxes in zip(tracks, crops)
         ]
         if multiple:
-            notes.append(_describe_several(tracks, footage.num_frames))
+            notes.append(_describe_several(tracks, recording.num_frames))
         else:
-            notes += describe_absence(subjects, footage.num_frames, bool(found.occluders))
+            notes += describe_absence(subjects, recording.num_frames, bool(found.occluders))
         notes += _describe_size(tracks, scale)
         if not multiple and not any(np.ptp(boxes, axis=0).any() for boxes in crops):
             background = inpaint_foreground(background, samples)
@@ -189,18 +193,18 @@ class Motion:
         )
 
 
-def _subtract(footage: Footage, background: Array, threshold: float) -> _Detections:
-    found, reference = _Detections(), squeeze_gray(background)
-    for t, frame in enumerate(footage.small.iter_gray_or_rgb()):
+def _subtract(recording: Recording, background: Array, threshold: float) -> _Detections:
+    found = _Detections()
+    reference = squeeze_gray(background)
+    small = analyze(recording).small
+    for t, frame in enumerate(small.iter_gray_or_rgb()):
         foreground = subtract_background(frame, reference, threshold)
         found.blobs.append(mask_blobs(foreground.mask))
         found.masks.append(Mask(foreground.mask))
         found.gains.append(float(foreground.gain.max()))
         if foreground.shadows:
             found.occluders[t] = foreground.shadows
-    found.intruders = remove_intruders(
-        found.blobs, footage.small, background, threshold, footage.fps
-    )
+    found.intruders = remove_intruders(found.blobs, small, background, threshold, recording.fps)
     for t, blobs in found.intruders.items():
         found.occluders.setdefault(t, []).extend(blobs)
     return found

@@ -5,10 +5,10 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Any
 
+from components.data.media.recording import Recording
 from registry.roles import DETECTORS
 from registry.subjects import Subjects
 from registry.type_aliases import Array
-from zoo.tracking.finders.subjects.footage import Footage
 from zoo.tracking.parts.detectors.features import DINOV2_SMALL, Features
 
 SAM2_TINY = "hf:facebook/sam2.1-hiera-tiny@de431c4043854a71d8101e17995dfe596bf101a5"
@@ -51,14 +51,14 @@ class Sam2:
         self.input_size = check_input_size(input_size)
         self.segmenter = segmenter
 
-    def find(self, footage: Footage) -> Subjects:
+    def find(self, recording: Recording) -> Subjects:
         """Return the subject.
 
         Raises:
             ConfigError: any weights are not cached, and cannot be downloaded.
         """
         _ = self._segmenter  # a failed download is reported before the long search
-        return replace(self._features.find_outlined(footage, self._redraw), supervision="SAM 2")
+        return replace(self._features.find_outlined(recording, self._redraw), supervision="SAM 2")
 
     def _redraw(self, image: Array, scores: Array) -> Array:
         """Return the one of SAM 2's masks that agrees best with the outline by colours."""

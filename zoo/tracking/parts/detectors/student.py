@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from components.data.media.recording import Recording
+from components.data.motion.analysis import analyze
 from components.data.motion.keyframe_choice import sample_evenly, select_spans
 from registry.findings import Finding
 from registry.roles import DETECTORS
@@ -21,7 +23,6 @@ from registry.runtime.progress import track_progress, write_line
 from registry.subjects import STUDENT_FINDER, UNKNOWN, Box, Candidate, Mask, Prompt, Subjects
 from zoo.tracking.finders.motion.crop_notes import format_frames
 from zoo.tracking.finders.students.stretches import drop_unsupported, find_unsure
-from zoo.tracking.finders.subjects.footage import Footage
 from zoo.tracking.finders.subjects.keyframes import Keyframe, read_chosen
 from zoo.tracking.finders.subjects.routing import route
 from zoo.tracking.finders.subjects.shot_search import ShotSearch
@@ -121,40 +122,41 @@ class Student:
         self.frames_per_round = frames_per_round
         self.max_rounds = max_rounds
 
-    def find(self, footage: Footage) -> Subjects:
+    def find(self, recording: Recording) -> Subjects:
         """Return the selected subject, with a track for each shot and each time in view.
 
         Raises:
             ConfigError, ValueError: as for ``detectors/tracked``.
         """
         tracked = self._tracked
-        return route(footage, tracked.static, tracked.moving, tracked, self)
+        return route(recording, tracked.static, tracked.moving, tracked, self)
 
-    def follow(self, footage: Footage, survey: Survey) -> Subjects:
+    def follow(self, recording: Recording, survey: Survey) -> Subjects:
         """Return what a student finds; no tracks if the recording is short, or with a reason."""
-        is_short = footage.num_frames <= self.min_seconds * footage.fps
-        if is_short or footage.camera.takes_photographs:
+        is_short = recording.num_frames <= self.min_seconds * recording.fps
+        if is_short or analyze(recording).camera.takes_photographs:
             return Subjects()
         try:
-            return self._follow_with_student(footage, survey)
+            return self._follow_with_student(recording, survey)
         except _CannotFollow as error:
             note = Finding("student_unavailable", FALLBACK, "note", reason=str(error))
-        write_line(f"{footage.path or 'the recording'}: {note}")  # before the wait, not after it
+        name = recording.path if recording.is_on_disk else "the recording"
+        write_line(f"{name}: {note}")  # before the wait, not after it
         return Subjects(notes=[note])
 
-    def _follow_with_student(self, footage: Footage, survey: Survey) -> Subjects:
+    def _follow_with_student(self, recording: Recording, survey: Survey) -> Subjects:
         from zoo.tracking.finders.students.lessons import Lessons  # these import torch
         from zoo.tracking.finders.students.rounds import check_weights, teach_student
 
-        selection = footage.selection
+        selection = recording.selection
         num_chosen = len(selection.prompts or selection.numbers or selection.labels)
         if selection.takes_all or num_chosen > 1:
             raise _CannotFollow("a student follows only one subject")
         check_weights(self.config)
-        step = max(round(KEYFRAME_SECONDS * footage.fps), 1)
-        keyframes, shots = _read_keyframes(footage, step)
-        search = ShotSearch(footage, survey, None, lambda: None)
-        candidate, starts = _choose_starts(footage, survey, search, keyframes, shots)
+        step = max(round(KEYFRAME_SECONDS * recording.fps), 1)
+        keyframes, shots = _read_keyframes(recording, step)
+        search = ShotSearch(recording, survey, None, lambda: None)
+        candidate, starts = _choose_starts(recording, survey, search, keyframes, shots)
         detect = partial(_detect, survey, candidate.label)
         lessons = Lessons(keyframes, step, lambda: self._tracked.network, detect)
 
@@ -162,33 +164,33 @@ class Student:
             for prompts in starts:
                 lessons.begin(prompts, FIRST_LESSON_LENGTH)
 
-        doublings = math.log2(max(footage.num_frames / footage.fps / 60, 1))
+        doublings = math.log2(max(recording.num_frames / recording.fps / 60, 1))
         rounds = min(MIN_ROUNDS + int(doublings), self.max_rounds)
-        kept = footage.work_dir
+        kept = recording.search.work_dir
         with nullcontext(kept) if kept else TemporaryDirectory() as folder:
             observer = teach_student(
                 lessons, begin, self.config, Path(folder), rounds, self.frames_per_round
             )
         if observer is None:
             raise _CannotFollow("SAM 2 has drawn no subject for a student to learn")
-        _check_student(observer, lessons, footage, survey, candidate)
-        found = _find_in_all_frames(observer, footage, candidate)
+        _check_student(observer, lessons, recording, survey, candidate)
+        found = _find_in_all_frames(observer, recording, candidate)
         count = len(set(lessons.course.asked))
         message = "a small network has learned the subject from {count} frames of SAM 2."
         notes = [
             Finding("student_taught", message, "info", count=count),
-            *describe_choice(search, {candidate}, footage),
+            *describe_choice(search, {candidate}, recording),
             *found.notes,
         ]
         return replace(found, notes=notes, candidates=search.candidates)
 
 
-def _read_keyframes(footage: Footage, step: int) -> tuple[list[Keyframe], list[list[Keyframe]]]:
+def _read_keyframes(recording: Recording, step: int) -> tuple[list[Keyframe], list[list[Keyframe]]]:
     """Return the keyframes of all lessons, and those of the longest shots for the detector."""
-    numbers = {t for _, t in select_spans([footage.num_frames], MAX_KEYFRAMES, step, SPAN_LENGTH)}
-    numbers -= footage.blank_frames
-    prompted = [prompt.frame for prompt in footage.selection.all_prompts]
-    shots = [list(group) for _, group in groupby(sorted(numbers), footage.get_shot)]
+    numbers = {t for _, t in select_spans([recording.num_frames], MAX_KEYFRAMES, step, SPAN_LENGTH)}
+    numbers -= analyze(recording).blank_frames
+    prompted = [prompt.frame for prompt in recording.selection.all_prompts]
+    shots = [list(group) for _, group in groupby(sorted(numbers), analyze(recording).get_shot)]
     shots = [] if prompted else sorted(shots, key=len, reverse=True)[:MAX_SURVEYED_SHOTS]
     surveyed = [sample_evenly(shot, NUM_CUE_FRAMES) for shot in shots]
     starts = {*prompted, *(t for shot in surveyed for t in shot)}
@@ -196,20 +198,20 @@ def _read_keyframes(footage: Footage, step: int) -> tuple[list[Keyframe], list[l
         reach = step * (FIRST_LESSON_LENGTH - 1)
         near = range(start - reach, start + reach + 1, step)
         numbers = {t for t in numbers if abs(t - start) > reach or t in starts}
-        numbers.update(t for t in near if 0 <= t < footage.num_frames)
-    keyframes = read_chosen(footage, numbers | starts, with_motion=starts)
+        numbers.update(t for t in near if 0 <= t < recording.num_frames)
+    keyframes = read_chosen(recording, numbers | starts, with_motion=starts)
     return keyframes, [[each for each in keyframes if each.number in shot] for shot in surveyed]
 
 
 def _choose_starts(
-    footage: Footage,
+    recording: Recording,
     survey: Survey,
     search: ShotSearch,
     keyframes: Sequence[Keyframe],
     shots: Sequence[Sequence[Keyframe]],
 ) -> tuple[Candidate, list[list[Prompt]]]:
     """Return what the subject is, and the prompts of each frame with which a lesson begins."""
-    if prompts := sorted(footage.selection.all_prompts, key=lambda prompt: prompt.frame):
+    if prompts := sorted(recording.selection.all_prompts, key=lambda prompt: prompt.frame):
         groups = groupby(prompts, lambda prompt: prompt.frame)
         starts = [survey.complete(keyframes, list(group)) for _, group in groups]
         first = starts[0][0]
@@ -227,7 +229,7 @@ def _detect(survey: Survey, label: str, keyframe: Keyframe) -> list[Box]:
 
 
 def _check_student(
-    observer: Observer, lessons: Lessons, footage: Footage, survey: Survey, candidate: Candidate
+    observer: Observer, lessons: Lessons, recording: Recording, survey: Survey, candidate: Candidate
 ) -> None:
     """Raise `_CannotFollow` if the student is often unsure, or misses subjects that are wanted."""
     detections = lessons.assess(observer)
@@ -235,33 +237,35 @@ def _check_student(
     if num_sure <= MIN_SURE_SHARE * len({*detections, *lessons.course.taught}):
         raise _CannotFollow("a student has stayed unsure of the subject")
     missed = [each for each in lessons.keyframes if each.number not in detections]
-    is_individual = footage.selection.prompts or footage.selection.numbers
+    is_individual = recording.selection.prompts or recording.selection.numbers
     if not is_individual and len(missed) > MAX_MISSED_SHARE * len(lessons.keyframes):
         sample = sample_evenly(missed, NUM_FRAMES)
         if all(survey.find_boxes(each, candidate.label) for each in sample):
             raise _CannotFollow("most frames show another subject than a student has learned")
 
 
-def _find_in_all_frames(observer: Observer, footage: Footage, candidate: Candidate) -> Subjects:
+def _find_in_all_frames(observer: Observer, recording: Recording, candidate: Candidate) -> Subjects:
     from zoo.tracking.finders.students.following import Follower
 
     masks: list[Mask | None] = []
-    presence = np.zeros(footage.num_frames)
-    frames = track_progress(footage, footage.num_frames, "following the subject")
+    presence = np.zeros(recording.num_frames)
+    frames = track_progress(recording, recording.num_frames, "following the subject")
     for t, found in enumerate(Follower(observer).follow(frames)):
         masks.append(found and Mask(found.mask, found.window))
         presence[t] = found.presence if found else 0
-    presence = drop_unsupported(presence, footage.fps)
+    presence = drop_unsupported(presence, recording.fps)
     masks = [mask if each else None for mask, each in zip(masks, presence)]
-    selection = footage.selection
+    selection = recording.selection
     subject = next(iter(selection.prompts or selection.numbers), 1)
     tracks = []
-    for track in link_masks(masks, footage, subject):
-        unsure = find_unsure(presence[track.start : track.frames.stop], footage.fps)
-        tracks.append(with_whole_crops(replace(track, candidate=candidate, unsure=unsure), footage))
+    for track in link_masks(masks, recording, subject):
+        unsure = find_unsure(presence[track.start : track.frames.stop], recording.fps)
+        tracks.append(
+            with_whole_crops(replace(track, candidate=candidate, unsure=unsure), recording)
+        )
     if not tracks:
         raise _CannotFollow("a student has not found the subject in enough consecutive frames")
-    notes = describe_missing(tracks, footage)
+    notes = describe_missing(tracks, recording)
     if doubted := [track.start + t for track in tracks for each in track.unsure for t in each]:
         notes.append(Finding("unsure_stretches", UNSURE, places=format_frames(doubted)))
     return Subjects(tracks=tracks, notes=notes, finder=STUDENT_FINDER, supervision="DETR and SAM 2")

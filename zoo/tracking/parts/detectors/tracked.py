@@ -1,10 +1,12 @@
-"""A subject finder for any footage: DETR names the subjects, and SAM 2 follows them."""
+"""A subject finder for any recording: DETR names the subjects, and SAM 2 follows them."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
+from components.data.media.recording import Recording
+from components.data.motion.analysis import analyze
 from components.data.motion.windows import (
     MIN_FIT,
     box_centers,
@@ -27,7 +29,6 @@ from zoo.tracking.finders.motion.crop_notes import format_frames
 from zoo.tracking.finders.subjects.choice_checks import describe_unclear_choice
 from zoo.tracking.finders.subjects.find import BOX_HINT
 from zoo.tracking.finders.subjects.following import measure_stability
-from zoo.tracking.finders.subjects.footage import Footage
 from zoo.tracking.finders.subjects.keyframes import Keyframe, read_keyframes
 from zoo.tracking.finders.subjects.routing import route
 from zoo.tracking.finders.subjects.shot_search import ShotSearch
@@ -96,33 +97,33 @@ class Tracked:
         self.moving: Any = Features()
         self.candidates = self.moving, self.static
 
-    def find(self, footage: Footage) -> Subjects:
+    def find(self, recording: Recording) -> Subjects:
         """Return the selected subjects, with a track for each shot and each time in view.
 
         Raises:
             ConfigError: the recording needs a network whose weights are unavailable.
             ValueError: no subject has the chosen number or class.
         """
-        return route(footage, self.static, self.moving, self)
+        return route(recording, self.static, self.moving, self)
 
     def start_survey(self) -> Survey:
         """Return what names the subjects of one recording; this loads the detector."""
         return Survey(self._detector, self.moving.suggest, self._measure_stability)
 
-    def follow(self, footage: Footage, survey: Survey, must_find: bool) -> Subjects:
+    def follow(self, recording: Recording, survey: Survey, must_find: bool) -> Subjects:
         """Return the subjects that the networks find in all keyframes.
 
         Raises:
             ValueError: no subject has the chosen number or class; unless there is none at all,
                 and `must_find` is false.
         """
-        keyframes = read_keyframes(footage, self.interval, self.max_interval)
+        keyframes = read_keyframes(recording, self.interval, self.max_interval)
         with progress_bar(len(keyframes), "drawing the subject", "keyframes") as progress:
-            search = ShotSearch(footage, survey, self.network, progress.update)
+            search = ShotSearch(recording, survey, self.network, progress.update)
             search.search_all(keyframes)
         if search.candidates or must_find:
             search.check_selection()
-        return replace(_to_subjects(search, keyframes, footage), finder=TRACKED_FINDER)
+        return replace(_to_subjects(search, keyframes, recording), finder=TRACKED_FINDER)
 
     @cached_property
     def network(self) -> Any:
@@ -141,36 +142,36 @@ class Tracked:
         return measure_stability(self.network, keyframe, box)
 
 
-def _to_subjects(search: ShotSearch, keyframes: Sequence[Keyframe], footage: Footage) -> Subjects:
+def _to_subjects(
+    search: ShotSearch, keyframes: Sequence[Keyframe], recording: Recording
+) -> Subjects:
     from zoo.tracking.finders.subjects.propagation import propagate_masks  # this imports torch
 
     tracks: list[SubjectTrack] = []
     doubt = ""
     for subject, by_frame in sorted(search.masks.items()):
         key_masks = [by_frame.get(keyframe.number) for keyframe in keyframes]
-        masks = propagate_masks(footage, keyframes, key_masks, is_fine=True)
-        for track in link_masks(masks, footage, subject, search.restarts[subject]):
+        masks = propagate_masks(recording, keyframes, key_masks, is_fine=True)
+        for track in link_masks(masks, recording, subject, search.restarts[subject]):
             tracks.append(replace(track, candidate=search.get_candidate(subject, track.start)))
-        if not footage.camera.takes_photographs and jumps_often(key_masks):
+        if not analyze(recording).camera.takes_photographs and jumps_often(key_masks):
             doubt = "its outline often jumps in size"
-    if not tracks and footage.selection.labels:
-        raise ValueError(
-            f"no {' and no '.join(footage.selection.labels)} is seen in enough consecutive frames. "
-            f"{BOX_HINT}"
-        )
+    if not tracks and recording.selection.labels:
+        labels = " and no ".join(recording.selection.labels)
+        raise ValueError(f"no {labels} is seen in enough consecutive frames. {BOX_HINT}")
     if not tracks:
         message = "no subject stands out, so the whole image is used. {subject_hint}"
         return Subjects(notes=[Finding("no_subject", message, subject_hint=POINTING_HINT)])
     notes = [
-        *describe_choice(search, {track.candidate for track in tracks}, footage),
+        *describe_choice(search, {track.candidate for track in tracks}, recording),
         *describe_brief(search.masks, tracks),
-        *describe_tracks(tracks, footage),
+        *describe_tracks(tracks, recording),
     ]
     # the detector's box is around one subject, but that of the cues may be around a group
     if any(track.label == UNKNOWN and track.candidate in search.candidates for track in tracks):
         notes += describe_pieces(tracks)
     return Subjects(
-        tracks=[with_whole_crops(track, footage) for track in tracks],
+        tracks=[with_whole_crops(track, recording) for track in tracks],
         notes=notes,
         doubt=doubt,
         candidates=search.candidates,
@@ -178,16 +179,16 @@ def _to_subjects(search: ShotSearch, keyframes: Sequence[Keyframe], footage: Foo
     )
 
 
-def with_whole_crops(track: SubjectTrack, footage: Footage) -> SubjectTrack:
+def with_whole_crops(track: SubjectTrack, recording: Recording) -> SubjectTrack:
     """Return a track whose crops also hold a subject that suddenly stretches, as in a leap."""
-    if footage.camera.takes_photographs or footage.crop_scale < MIN_FIT:
+    if analyze(recording).camera.takes_photographs or recording.search.crop_scale < MIN_FIT:
         return track
-    crops = follow_boxes(track.boxes, footage.fps, footage.crop_scale)
-    return replace(track, crops=enclose_boxes(crops, track.boxes, footage.fps))
+    crops = follow_boxes(track.boxes, recording.fps, recording.search.crop_scale)
+    return replace(track, crops=enclose_boxes(crops, track.boxes, recording.fps))
 
 
 def describe_choice(
-    search: ShotSearch, taken: set[Candidate | None], footage: Footage
+    search: ShotSearch, taken: set[Candidate | None], recording: Recording
 ) -> list[Finding]:
     """Return findings on the shots in which the finder has chosen for the user."""
     shots: list[list[Candidate]] = []
@@ -196,7 +197,7 @@ def describe_choice(
             shots.append([])
         shots[-1].append(candidate)
     findings = []
-    if footage.prompt is not None and shots:
+    if recording.prompt is not None and shots:
         message = (
             "no --subject lies in the shots of {places}, so their most prominent is taken, of the "
             "same class if there is one."
@@ -204,13 +205,13 @@ def describe_choice(
         places = format_frames([shot[0].frame for shot in shots])
         findings.append(Finding("unprompted_shot", message, places=places))
     crowded = [shot for shot in shots if len(shot) > 1]
-    is_numbered = not (footage.selection.labels or footage.camera.takes_photographs)
+    is_numbered = not (recording.selection.labels or analyze(recording).camera.takes_photographs)
     if crowded and len(shots) > 1 and is_numbered:
         message = "subjects are numbered in each shot, so a number may pass to another at a cut."
         findings.append(Finding("numbered_by_shot", message))
     for shot in crowded[:MAX_LISTED_SHOTS]:
         names = ", ".join(_describe_candidate(each, each in taken) for each in shot)
-        hint = "" if footage.selection else " Choose with --subject NUMBER, or --subject all."
+        hint = "" if recording.selection else " Choose with --subject NUMBER, or --subject all."
         message = "it has {count} subjects: {names}.{subject_hint}"
         values: dict[str, Any] = {"count": len(shot), "names": names, "subject_hint": hint}
         findings.append(Finding("several_subjects", message, "note", **values))
@@ -219,7 +220,7 @@ def describe_choice(
         findings.append(Finding("several_subjects", message, "note", places=format_frames(others)))
     if search.rival_frames:
         reason = f"there are several of its class in {format_frames(search.rival_frames)}"
-        findings.append(describe_unclear_choice(footage.selection, reason))
+        findings.append(describe_unclear_choice(recording.selection, reason))
     return findings
 
 

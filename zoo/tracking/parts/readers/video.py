@@ -19,12 +19,12 @@ from components.data.formats.regions import (
     read_regions,
     require_regions,
 )
-from components.data.media.frame_iterators import iter_images, iter_video_frames
+from components.data.media.frame_cache import CachedVideoFrames, FrameCache
+from components.data.media.frame_iterators import iter_images
 from components.data.media.recording import Recording
 from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.media.skipped_files import describe_skipped
-from components.data.media.video import DEFAULT_FPS
-from components.data.motion.frame_cache import CachedVideoFrames, FrameCache
+from components.data.motion.analysis import analyze
 from components.data.sources.find_clips import (
     RecordedClip,
     describe_frames,
@@ -55,8 +55,12 @@ from registry.subjects import (
 )
 from registry.type_aliases import Array
 from zoo.tracking.finders.found_subjects import Search, assign_rows, subject_fields
-from zoo.tracking.finders.subjects.find import check_classes, find_subjects, finder_name
-from zoo.tracking.finders.subjects.footage import Footage
+from zoo.tracking.finders.subjects.find import (
+    check_classes,
+    find_subjects,
+    finder_name,
+    open_search,
+)
 from zoo.tracking.finders.subjects.in_regions import find_in_region
 
 DIGEST_LENGTH = 16
@@ -277,10 +281,16 @@ class Video(Recordings):
     ) -> Iterator[RawClip]:
         """Yield the clips of one recording, given the annotation rows of its frames."""
         errors: set[str] = set()
-        read = partial(self._iter_readable, clip, cache, errors)
+
+        def note_error(error: Exception) -> None:
+            note = f"{clip.name}: {error}"
+            if note not in errors:  # each pass over uncached frames meets it again
+                self.notes.append(note)
+            errors.add(note)
+
         if self.autocrop and clip.reader is not None:
             clip.reader.skip_color_if_gray()
-        searches = self._search(clip, read)
+        searches = self._search(clip.cached(cache, note_error))
         num_frames = searches[0].num_frames
         subjects: list[tuple[int, Search, SubjectTrack | None]] = [
             (number, search, track)
@@ -316,31 +326,20 @@ class Video(Recordings):
             )
         yield from self._instance_clips(clip, xy, remaining, cache)
 
-    def _search(self, clip: Recording, read: Callable[[], Iterator[Any]]) -> list[Search]:
+    def _search(self, clip: Recording) -> list[Search]:
         """Return the subjects of each region, or of the whole frame, and note what is unusual."""
         if not self.autocrop:
-            return [Search(Subjects(), sum(1 for _ in read()))]
-        fps = _get_fps(clip)
+            return [Search(Subjects(), clip.num_frames)]
         file = str(clip.path.absolute())
         earlier = self.earlier_finders.get(file)
         if earlier and earlier != MOTION_FINDER and file in self.earlier_crops and not self.regions:
-            return [_recall_search(clip, self.earlier_crops[file], earlier, sum(1 for _ in read()))]
+            return [_recall_search(clip, self.earlier_crops[file], earlier, clip.num_frames)]
         default = MOTION_FINDER if self.regions else earlier or self.default_finder
         finder = self._finder or self._get_default_finder(default)
-        searches = [
-            Search(*find_in_region(finder, read, fps, self.crop_scale, region), region)
-            for region in (self.regions.regions if self.regions else ())
-        ]
-        if not searches:
-            path = clip.path if clip.is_on_disk else None
-            footage = Footage(read, fps, self.crop_scale, self._selections.get(clip.path), path)
-            footage.work_dir = self.work_dir and self.work_dir / _digest_search(clip, footage)
-            with contextlib.closing(footage):
-                subjects, camera = find_subjects(finder, footage), footage.camera
-                # These take longer than a student, and a background can do without them.
-                has_steps = camera.moves and subjects.finder != STUDENT_FINDER
-                steps = footage.camera_steps if has_steps else None
-            searches = [Search(subjects, footage.num_frames, None, camera, steps)]
+        if self.regions is None:
+            searches = [self._search_whole_frames(clip, finder)]
+        else:
+            searches = self._search_regions(clip, finder, self.regions)
         for search in searches:
             name = f"{clip.name}/{search.region.name}" if search.region else clip.name
             self.notes += [
@@ -352,6 +351,32 @@ class Video(Recordings):
                 "Prepare it with another --out for better ones."
             )
         return searches
+
+    def _search_whole_frames(self, clip: Recording, finder: SubjectFinder) -> Search:
+        selection = self._selections.get(clip.path, Selection())
+        work_dir = self.work_dir and self.work_dir / _digest_search(clip, selection)
+        with open_search(
+            clip, selection=selection, crop_scale=self.crop_scale, work_dir=work_dir
+        ) as recording:
+            subjects = find_subjects(finder, recording)
+            analysis = analyze(recording)
+            # Homographies take longer than a student's search, and backgrounds can do without them.
+            has_steps = analysis.camera.moves and subjects.finder != STUDENT_FINDER
+            steps = analysis.camera_steps if has_steps else None
+        return Search(subjects, recording.num_frames, None, analysis.camera, steps)
+
+    def _search_regions(
+        self, clip: Recording, finder: SubjectFinder, regions: Regions
+    ) -> list[Search]:
+        def check_size(frame: Array) -> Array:
+            regions.check_size(frame.shape[1::-1], clip.name)
+            return frame
+
+        checked = clip.transformed(check_size)
+        return [
+            Search(*find_in_region(finder, checked, self.crop_scale, region), region)
+            for region in regions.regions
+        ]
 
     def _get_default_finder(self, name: str) -> SubjectFinder:
         """Return a finder with its default settings, whose weights all recordings share."""
@@ -391,32 +416,6 @@ class Video(Recordings):
                 **self._keypoint_fields(rows, frames),
             )
 
-    def _iter_readable(self, clip: Recording, cache: FrameCache, errors: set[str]) -> Iterator[Any]:
-        """Yield and cache the frames, gray or RGB; a neighbour replaces an unreadable image."""
-        if len(cache):
-            yield from map(cache.read, range(len(cache)))
-            return
-        frame, missing, reported = None, 0, set(self.notes)
-        images: Iterator[Any]
-        if clip.reader is None:
-            images = iter_images(range(clip.expected_length), clip.read)
-        else:
-            images = iter_video_frames(clip.reader, keep_gray=True)
-        for image in images:
-            if isinstance(image, Exception):
-                note = f"{clip.name}: {image}"
-                if note not in reported:
-                    self.notes.append(note)
-                errors.add(note)
-                missing += clip.is_images
-            else:
-                if self.regions is not None:
-                    self.regions.check_size(image.shape[1::-1], clip.name)
-                yield from [cache.append(image)] * (missing + 1)
-                frame, missing = image, 0
-        if frame is not None:
-            yield from [frame] * missing
-
     def _keypoint_fields(self, rows: dict[int, int], frames: Sequence[int]) -> dict[str, Any]:
         """Return the keypoints of some frames of a recording, as `RawClip` takes them."""
         if self.labels is None:
@@ -439,20 +438,12 @@ def _recall_search(
     return Search(Subjects(tracks=tracks, finder=finder), num_frames)
 
 
-def _digest_search(clip: Recording, footage: Footage) -> str:
+def _digest_search(clip: Recording, selection: Selection) -> str:
     """Return a name that changes with a recording's files, and with what the user has chosen."""
     files = [path.stat() for path in clip.files if path.exists()]
     states = [(each.st_size, each.st_mtime_ns) for each in files]
-    content = ascii([str(clip.path.absolute()), states, footage.selection])
+    content = ascii([str(clip.path.absolute()), states, selection])
     return hashlib.sha256(content.encode()).hexdigest()[:DIGEST_LENGTH]
-
-
-def _get_fps(clip: Recording) -> float:
-    """Return the playback rate of a recording, which sets the time scale of the tracking."""
-    try:
-        return clip.fps
-    except OSError:
-        return DEFAULT_FPS
 
 
 def _get_expected_length(clip: Recording) -> int:

@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 from scipy import ndimage
 
-from components.data.motion import frame_cache
+from components.data.media import frame_cache
 from components.data.motion.blobs import mask_blobs
 from components.data.motion.lighting import estimate_gain
 from tests.support.tiny.recordings import HEIGHT, WIDTH, animal, find_by_motion, floor

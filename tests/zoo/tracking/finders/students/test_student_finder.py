@@ -18,6 +18,7 @@ from registry import load_config
 from registry.subject_selection import add_learned, parse_selection
 from registry.subjects import Prompt
 from tests.support.tiny.handheld import BLUE, RED
+from tests.support.tiny.recordings import search_frames
 from tests.support.tiny.students import FPS, RADIUS, SIZE, disc, draw, iou, save_clip, small_student
 from tests.zoo.tracking.finders.subjects.test_chosen_subject import TWINS, scene
 from tests.zoo.tracking.finders.subjects.test_tracked import (
@@ -28,7 +29,6 @@ from zoo.tracking.finders.students import rounds
 from zoo.tracking.finders.students.following import SubjectDetection
 from zoo.tracking.finders.students.lessons import Lessons
 from zoo.tracking.finders.subjects.find import find_subjects
-from zoo.tracking.finders.subjects.footage import Footage
 from zoo.tracking.finders.subjects.keyframes import read_chosen
 from zoo.tracking.parts.detectors import student as student_module
 from zoo.tracking.parts.detectors.student import Student
@@ -67,9 +67,8 @@ def asked(monkeypatch):
 
 
 def find(frames, finder, subject=None):
-    footage = Footage(lambda: frames, FPS, prompt=parse_selection(subject))
-    with contextlib.closing(footage):
-        return find_subjects(finder, footage)
+    with search_frames(frames, FPS, selection=parse_selection(subject)) as recording:
+        return find_subjects(finder, recording)
 
 
 def notes(found):
@@ -169,8 +168,8 @@ def detection(center, radius=RADIUS, presence=1.0):
 
 def give_lessons(frames, detections, count, others=(), detected=()):
     """Return the course after a box in frame 0 and one round, with a student that is scripted."""
-    with contextlib.closing(Footage(lambda: frames, FPS)) as footage:
-        keyframes = read_chosen(footage, range(len(frames)), ())
+    with search_frames(frames, FPS) as recording:
+        keyframes = read_chosen(recording, range(len(frames)), ())
     lessons = Lessons(keyframes, 1, ColourSegmenter, lambda keyframe: detected)
     lessons.assess = lambda observer: detections
     lessons.begin([Prompt(detections[0].box, 0)], 1)
@@ -256,9 +255,9 @@ def test_an_existing_set_keeps_its_finder(frames, tmp_path, monkeypatch, release
     finders = []
     for kind in (Tracked, Student):
 
-        def find(self, footage, search=kind.find):
+        def find(self, recording, search=kind.find):
             finders.append(type(self))
-            return search(self, footage)
+            return search(self, recording)
 
         monkeypatch.setattr(kind, "find", find)
     zoo.prepare([first, second], data)
@@ -267,7 +266,7 @@ def test_an_existing_set_keeps_its_finder(frames, tmp_path, monkeypatch, release
 
 
 def test_a_keyframe_survives_pickling(frames):
-    with contextlib.closing(Footage(lambda: frames[:3], FPS)) as footage:
-        [keyframe] = read_chosen(footage, {2}, with_motion=())
+    with search_frames(frames[:3], FPS) as recording:
+        [keyframe] = read_chosen(recording, {2}, with_motion=())
     copy = pickle.loads(pickle.dumps(keyframe))
     assert (copy.number, copy.size) == (2, SIZE)

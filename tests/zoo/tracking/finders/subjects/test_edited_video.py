@@ -1,14 +1,12 @@
 """Bars, repeated frames, dissolves, fades and fast pans, in generated footage."""
 
-from contextlib import closing
-
 import cv2
 import numpy as np
 import pytest
 
+from components.data.motion.analysis import analyze
 from tests.support.tiny.handheld import shot
-from tests.support.tiny.recordings import animal
-from zoo.tracking.finders.subjects.footage import Footage
+from tests.support.tiny.recordings import animal, search_frames
 from zoo.tracking.finders.subjects.keyframes import read_keyframes
 
 BARS = [(0, 0, 0), (0, 140, 0), (90, 0, 255), (30, 50, 16)]  # height, width and grey level
@@ -31,16 +29,16 @@ def add_bars(frames, top, left, level):
 
 
 def survey(frames, fps=25):
-    return closing(Footage(lambda: frames, fps))
+    return search_frames(frames, fps)
 
 
 def cuts(frames):
-    with survey(frames) as footage:
-        return list(footage.camera.cuts)
+    with survey(frames) as recording:
+        return list(analyze(recording).camera.cuts)
 
 
-def moving_iou(footage, masks):
-    keyframe = read_keyframes(footage, 0.4)[1]
+def moving_iou(recording, masks):
+    keyframe = read_keyframes(recording, 0.4)[1]
     truth = masks[keyframe.number]
     moving = cv2.resize(keyframe.moving, truth.shape[::-1]) > 127
     return (moving & truth).sum() / (moving | truth).sum()
@@ -50,18 +48,18 @@ def moving_iou(footage, masks):
 def test_the_camera_and_the_motion_are_measured_within_bars(bars):
     frames, masks = shot(pan=4)
     masks = add_bars(np.array(masks)[..., None], *bars[:2], 0)[..., 0]
-    with survey(add_bars(frames, *bars)) as footage:
-        assert footage.camera.moves
+    with survey(add_bars(frames, *bars)) as recording:
+        assert analyze(recording).camera.moves
         point = np.array([[[bars[1] + 30.0, bars[0] + 20.0]]])
-        moved = cv2.perspectiveTransform(point, footage.camera_steps[4])
+        moved = cv2.perspectiveTransform(point, analyze(recording).camera_steps[4])
         assert (moved - point).ravel() == pytest.approx((-4, 0), abs=0.7)
-        assert moving_iou(footage, masks) > 0.4
+        assert moving_iou(recording, masks) > 0.4
 
 
 def test_a_plain_background_is_no_bar():
     frames = [animal(np.full((96, 160, 3), 255, np.uint8), 70 + t, 48) for t in range(20)]
-    with survey(frames) as footage:
-        assert footage.picture_samples.shape[1:3] == (96, 160)
+    with survey(frames) as recording:
+        assert analyze(recording).picture_samples.shape[1:3] == (96, 160)
 
 
 @pytest.mark.parametrize("pattern", [(2,), (3,), (1, 3, 2, 4)])
@@ -69,10 +67,10 @@ def test_repeated_frames_hide_no_motion(pattern):
     counts = np.resize(pattern, 20)
     frames, masks = (np.repeat(each, counts, axis=0) for each in shot(20, pan=6))
     frames += np.random.default_rng(0).integers(0, 2, frames.shape, np.uint8)
-    with survey(frames) as footage:
-        assert footage.distinct_frames == (counts.cumsum() - counts).tolist()
-        assert footage.camera.moves
-        assert moving_iou(footage, masks) > 0.4
+    with survey(frames) as recording:
+        assert analyze(recording).distinct_frames == (counts.cumsum() - counts).tolist()
+        assert analyze(recording).camera.moves
+        assert moving_iou(recording, masks) > 0.4
 
 
 @pytest.mark.parametrize("bars", BARS[:3])
@@ -103,6 +101,6 @@ def test_a_fast_pan_is_no_cut(length):
 
 def test_photographs_and_slides_are_told_apart():
     photographs = [film(seed, [0])[0] + 5 * seed for seed in range(5)]
-    with survey(photographs) as footage:
-        assert footage.camera.takes_photographs
+    with survey(photographs) as recording:
+        assert analyze(recording).camera.takes_photographs
     assert cuts(np.repeat(photographs, 8, axis=0)) == [8, 16, 24, 32]

@@ -1,18 +1,17 @@
 """Finders on generated footage, against the masks and the camera that it was drawn with."""
 
-import contextlib
-
 import cv2
 import numpy as np
 import pytest
 
+from components.data.motion.analysis import analyze
 from components.data.motion.windows import box_centers, draw_mask, follow_boxes
 from registry.errors import MissingWeightsError
+from registry.subject_selection import Selection
 from registry.subjects import Mask, Prompt, Subjects, SubjectTrack
 from tests.support.tiny.handheld import BLUE, ColourFinder, RedFinder, shot
-from tests.support.tiny.recordings import animal, floor, walk
+from tests.support.tiny.recordings import animal, floor, search_frames, walk
 from zoo.tracking.finders.subjects.find import find_subjects, locate_subject
-from zoo.tracking.finders.subjects.footage import Footage
 from zoo.tracking.parts.detectors.auto import Auto
 from zoo.tracking.parts.detectors.features import Features
 from zoo.tracking.parts.detectors.sam2 import Sam2
@@ -21,9 +20,9 @@ FPS = 20.0
 
 
 def find(frames, finder=None, subject=None):
-    prompt = subject and Prompt.parse(subject)
-    with contextlib.closing(Footage(lambda: frames, FPS, prompt=prompt)) as footage:
-        return find_subjects(finder or Auto(moving=ColourFinder()), footage)
+    selection = Selection({1: [Prompt.parse(subject)]} if subject else {})
+    with search_frames(frames, FPS, selection=selection) as recording:
+        return find_subjects(finder or Auto(moving=ColourFinder()), recording)
 
 
 def ious(found, masks):
@@ -123,16 +122,16 @@ def test_photographs_of_any_size_are_cropped_one_by_one():
 
 def test_the_camera_is_measured_from_frame_to_frame():
     frames = [cv2.resize(frame, None, fx=3, fy=3) for frame in shot(5)[0]]
-    with contextlib.closing(Footage(lambda: frames, FPS)) as footage:
-        steps = footage.camera_steps
-    assert footage.camera.moves
+    with search_frames(frames, FPS) as recording:
+        steps = analyze(recording).camera_steps
+    assert analyze(recording).camera.moves
     assert np.isnan(steps[0]).all()
     moved = [cv2.perspectiveTransform(np.array([[[200.0, 50.0]]]), step) for step in steps[1:]]
     assert np.abs(np.array(moved) - (200 - 3 * 4, 50)).max() < 0.5
 
 
 class Unwanted:
-    def find(self, footage):
+    def find(self, recording):
         raise AssertionError("a static camera needs no network")
 
 
@@ -176,7 +175,7 @@ def test_a_wrong_prompt_is_explained(subject, message):
 )
 def test_a_wrong_answer_names_the_finder(track, message):
     class Wrong:
-        def find(self, footage):
+        def find(self, recording):
             return Subjects(tracks=[SubjectTrack(**track)])
 
     with pytest.raises(ValueError, match=f"Wrong: .*{message}"):
@@ -215,14 +214,14 @@ def test_a_subject_that_enters_fits_into_its_crops():
 @pytest.mark.parametrize("has_rig", [False, True])
 def test_the_belt_of_a_treadmill_is_no_pan(has_rig, monkeypatch):
     # as in a long recording, whose distant frames cannot be aligned
-    monkeypatch.setattr("zoo.tracking.finders.subjects.footage.camera_motion", lambda frames: 0.0)
+    monkeypatch.setattr("components.data.motion.analysis.camera_motion", lambda frames: 0.0)
     noise = np.random.default_rng(0).integers(30, 55, (40, 100, 1), np.uint8).repeat(3, axis=2)
     belt = cv2.resize(noise, None, fx=4, fy=4, interpolation=cv2.INTER_NEAREST)
     frames = [belt[:, 5 * t :][:, :240].copy() for t in range(16)]
     for frame in frames if has_rig else ():
         frame[20:30] = 220
-    with contextlib.closing(Footage(lambda: frames, FPS)) as footage:
-        assert footage.camera.moves != has_rig
+    with search_frames(frames, FPS) as recording:
+        assert analyze(recording).camera.moves != has_rig
 
 
 @pytest.mark.slow
@@ -230,8 +229,8 @@ def test_a_slow_pan_is_noticed_in_a_long_recording():
     noise = np.random.default_rng(0).integers(0, 256, (24, 700, 3), np.uint8)
     world = cv2.resize(noise, None, fx=4, fy=4)
     frames = [world[:, t : t + 320] for t in range(2400)]
-    with contextlib.closing(Footage(lambda: frames, FPS)) as footage:
-        assert footage.camera.moves
+    with search_frames(frames, FPS) as recording:
+        assert analyze(recording).camera.moves
 
 
 @pytest.mark.parametrize(

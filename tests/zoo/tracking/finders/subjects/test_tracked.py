@@ -20,12 +20,11 @@ from registry.subject_selection import divide_selection, parse_selection
 from registry.subjects import Mask
 from tests.support.pretrained import hub_file_or_skip
 from tests.support.tiny.handheld import BLUE, RED, ColourBackbone, RedFinder, prepare, write_frames
-from tests.support.tiny.recordings import floor
+from tests.support.tiny.recordings import floor, search_frames
 from zoo.cli import main
 from zoo.tracking.finders.networks.object_detector import Detection
 from zoo.tracking.finders.subjects import keyframes
 from zoo.tracking.finders.subjects.find import find_subjects
-from zoo.tracking.finders.subjects.footage import Footage
 from zoo.tracking.parts.detectors.features import Features
 from zoo.tracking.parts.detectors.mask_files import MaskFiles
 from zoo.tracking.parts.detectors.motion import Motion
@@ -86,9 +85,8 @@ def stand_ins(monkeypatch):
 
 
 def find(frames, subject=None, finder=None):
-    footage = Footage(lambda: frames, FPS, prompt=parse_selection(subject))
-    with contextlib.closing(footage):
-        return find_subjects(finder or Tracked(), footage)
+    with search_frames(frames, FPS, selection=parse_selection(subject)) as recording:
+        return find_subjects(finder or Tracked(), recording)
 
 
 def worst_iou(track, frames, colour):
@@ -259,7 +257,7 @@ def test_corrected_labels_go_to_the_stored_crops(stand_ins, tmp_path, monkeypatc
     clip, labels = write_frames(tmp_path / "clip", scene(DOG)), tmp_path / "labels.csv"
     labels.write_text("file,nose_x,nose_y\n002.png,70,60\n")
     before = FrameStore(prepare(clip, "--set", f"annotations={labels}")).points(0, 2)[0]
-    monkeypatch.setattr(Tracked, "find", lambda self, footage: pytest.fail("it searches again"))
+    monkeypatch.setattr(Tracked, "find", lambda self, recording: pytest.fail("it searches again"))
     labels.write_text("file,nose_x,nose_y\n002.png,76,60\n")
     store = FrameStore(prepare(clip, "--set", f"annotations={labels}"))
     shift = (store.points(0, 2)[0] - before) * store.window(0, 2)[2] / 2

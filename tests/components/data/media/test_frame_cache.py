@@ -11,8 +11,8 @@ import numpy as np
 import pytest
 from imageio_ffmpeg import get_ffmpeg_exe
 
+from components.data.media import frame_cache
 from components.data.media.video import VideoReader
-from components.data.motion import frame_cache
 from components.data.store.reader import FrameStore
 from components.data.store.writer import prepare
 from tests.support.tiny.recordings import HEIGHT, WIDTH, animal, find_by_motion, floor
@@ -74,7 +74,7 @@ def test_gray_frames_give_the_crops_of_their_three_channels(monkeypatch):
     for module in (
         "zoo.tracking.parts.detectors.motion",
         "components.data.motion.foreground",
-        "components.data.motion.frame_cache",
+        "components.data.media.frame_cache",
     ):
         monkeypatch.setattr(f"{module}.squeeze_gray", lambda image: image)
     color = find_by_motion(lambda: iter(frames), 25.0)

@@ -5,7 +5,7 @@ import math
 import shutil
 import tempfile
 from array import array
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import IO, Any
 
@@ -14,7 +14,6 @@ import numpy as np
 from components.data.media.frame_iterators import iter_video_frames
 from components.data.media.grayscale import expand_gray, squeeze_gray
 from components.data.media.video import VideoReader
-from components.data.motion.foreground import downscale
 from registry.type_aliases import Array
 
 # At 30 frames per second, 15 minutes of downscaled gray frames, or 4 minutes at 640 x 480 pixels.
@@ -33,6 +32,8 @@ class FrameCache:
         expected_length: number of frames, if known; the cache then closes at the first frame if
             they will not fit.
     """
+
+    _is_complete = False  # whether `read_through` has reached the last frame
 
     def __init__(self, expected_length: int = 0) -> None:
         self._expected_length = expected_length
@@ -78,6 +79,18 @@ class FrameCache:
         file.readinto(frame.data)
         return frame
 
+    def read_through(self, frames: Iterable[Array]) -> Iterator[Array]:
+        """Yield and store the frames of a lazy iterable; once all are stored, it is not read.
+
+        Gray frames may come as (H, W). A pass may stop early, and the next one completes the cache.
+        """
+        if self._is_complete and len(self):
+            yield from map(self.read, range(len(self)))
+            return
+        for t, frame in enumerate(frames):
+            yield self.read(t) if t < len(self) else self.append(frame)
+        self._is_complete = True
+
     def close(self) -> None:
         """Delete the temporary file."""
         if self._file is not None:
@@ -112,40 +125,3 @@ class CachedVideoFrames:
                 yield from iter_video_frames(self.reader, self.numbers[index:])
                 return
             yield self.cache.read(t)
-
-
-class DownscaledFrames:
-    """The downscaled frames (h, w, 3) uint8 of a recording, for one pass after another.
-
-    The first pass stores them in a `FrameCache`. If they do not fit, every pass reads them again.
-
-    Args:
-        read: returns a new iterator over the frames (H, W, 3) or (H, W) uint8.
-
-    Attributes:
-        scale: original pixels per downscaled pixel; known after the first frame.
-    """
-
-    def __init__(self, read: Callable[[], Iterable[Array]]) -> None:
-        self.scale = 1.0
-        self._read = read
-        self._cache = FrameCache()
-        self._is_complete = False
-
-    def __iter__(self) -> Iterator[Array]:
-        return map(expand_gray, self.iter_gray_or_rgb())
-
-    def iter_gray_or_rgb(self) -> Iterator[Array]:
-        """Yield the frames; gray ones may be (h, w)."""
-        if self._is_complete and len(self._cache):
-            yield from map(self._cache.read, range(len(self._cache)))
-            return
-        for frame in self._read():
-            small = downscale(frame)
-            self.scale = frame.shape[1] / small.shape[1]
-            yield self._cache.append(small)
-        self._is_complete = True
-
-    def close(self) -> None:
-        """Delete the temporary file."""
-        self._cache.close()
