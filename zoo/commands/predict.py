@@ -113,7 +113,7 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
     from registry.runtime.device import use_device
     from registry.runtime.precision import EXACT, describe_precisions
     from registry.wording import format_count, list_some
-    from zoo.tracking.inference.predict import predict_to_files
+    from zoo.tracking.inference.predict_files import predict_to_files
 
     results, left_out = [], dict[str, Exception]()
     documents = []

@@ -27,6 +27,7 @@ this one, in pixels of the original image.
 import contextlib
 import json
 import sqlite3
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
@@ -52,6 +53,10 @@ OPTIONAL_TABLES = (
     "CREATE TABLE IF NOT EXISTS searches (file TEXT PRIMARY KEY, state TEXT, notes TEXT)",
 )
 _STATEMENTS = {text.partition("EXISTS")[2].split()[0]: text for text in OPTIONAL_TABLES}
+# Python represents the bytes of a file name that are not UTF-8 by surrogates, which SQLite refuses.
+# Characters for private use stand for them in a set.
+_ESCAPES = {0xDC00 + byte: 0x10FE00 + byte for byte in range(0x80, 0x100)}
+_SURROGATES = {escape: surrogate for surrogate, escape in _ESCAPES.items()}
 INCOMPLETE_MESSAGE = (
     "'{}' is not complete: its preparation was interrupted. Run the same command again to continue."
 )
@@ -86,11 +91,41 @@ def prepare_hint(root: PathLike) -> str:
 
 
 class Connection(sqlite3.Connection):
-    """A connection that closes with its last user, where sqlite3's own would warn."""
+    """A connection that takes any file name as text, and closes silently with its last user."""
+
+    def __init__(self, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        self.text_factory = _decode_text
+
+    def execute(self, sql: str, parameters: Any = (), /) -> sqlite3.Cursor:
+        return super().execute(sql, _escape_texts(parameters))
+
+    def executemany(self, sql: str, parameters: Iterable[Any], /) -> sqlite3.Cursor:
+        return super().executemany(sql, map(_escape_texts, parameters))
 
     def __del__(self) -> None:
         with contextlib.suppress(sqlite3.ProgrammingError):  # it failed to open
             self.close()
+
+
+def _escape_texts(values: Iterable[Any]) -> list[Any]:
+    return [
+        value.translate(_ESCAPES) if isinstance(value, str) and not value.isascii() else value
+        for value in values
+    ]
+
+
+def _decode_text(data: bytes) -> str:
+    text = data.decode(errors="replace")
+    return text if text.isascii() else text.translate(_SURROGATES)
+
+
+def open_temporary_database() -> sqlite3.Connection:
+    """Open an empty database that vanishes with its connection, even if the process is killed.
+
+    SQLite keeps 2 MB of it in memory, and the rest in a temporary file without a name.
+    """
+    return sqlite3.connect("", check_same_thread=False, factory=Connection)
 
 
 def open_database(file: Path, mode: str = "rwc", *, lock: bool = True) -> sqlite3.Connection:

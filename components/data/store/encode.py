@@ -15,7 +15,7 @@ from numpy.typing import NDArray
 from components.data.formats.labels import MISSING, VISIBLE
 from components.data.media.frame_cache import CachedVideoFrames
 from components.data.media.grayscale import squeeze_gray
-from components.data.media.resize import Crop, cut_window, source_window
+from components.data.media.resize import Crop, cut_window, overlaps_image, source_window
 from components.data.sources.find_clips import RecordedClip
 from components.data.store.database import open_database
 from components.data.store.subject_tables import encode_subject
@@ -24,6 +24,7 @@ from registry.raw import RawClip
 JPEG_OPTIONS = (cv2.IMWRITE_JPEG_QUALITY, 95, cv2.IMWRITE_JPEG_SAMPLING_FACTOR, 0x111111)  # 4:4:4
 MAX_BUFFERED_ROWS = 256
 
+Size = tuple[int, int]  # width and height
 Row = tuple[Any, ...]  # of the table frames without its number, and then mask and camera
 
 
@@ -92,7 +93,12 @@ class EncodedClip(NamedTuple):
 
 
 def encode_clip(
-    clip: RawClip, size: int, fit: str, suffix: str, spool_dir: Path | None = None
+    clip: RawClip,
+    size: int,
+    fit: str,
+    suffix: str,
+    spool_dir: Path | None = None,
+    frame_sizes: Iterable[Size | Exception] | None = None,
 ) -> EncodedClip:
     """Return the rows of a clip's frames, and what had to be left out.
 
@@ -102,16 +108,22 @@ def encode_clip(
         fit: as in `fit_image`.
         suffix: ".jpg" or ".png".
         spool_dir: as in `RowBuffer`; ignored on a node that does not see this folder.
+        frame_sizes: the size of each frame, or the error of reading it. If they are given, no frame
+            is read, and the rows lack only their images; `encode_crop` makes these later.
     """
     rows = RowBuffer(spool_dir if spool_dir is not None and spool_dir.is_dir() else None)
     skipped: list[tuple[str, str]] = []
     length = len(clip.frames) or (0 if clip.boxes is None else len(clip.boxes))
-    images: Iterable[Any] = [None] * length if clip.images is None else iter_clip_images(clip)
-    num_read, original_size, sizes_differ = 0, None, False
-    for t, image in enumerate(images):
+    frames: Iterable[Any] | None = frame_sizes
+    if frames is None:
+        frames = [None] * length if clip.images is None else iter_clip_images(clip)
+    num_read = 0
+    original_size = None
+    sizes_differ = False
+    for t, frame in enumerate(frames):
         name = clip.frames[t] if t < len(clip.frames) else f"{t:06d}"
-        if isinstance(image, Exception):
-            skipped.append((f"{clip.name}/{name}", " ".join(str(image).split())))
+        if isinstance(frame, Exception):
+            skipped.append((f"{clip.name}/{name}", " ".join(str(frame).split())))
             continue
         if length and t >= length:
             skipped.append((clip.name, f"it has more frames than the {length} that are annotated"))
@@ -122,19 +134,21 @@ def encode_clip(
             skipped.append((f"{clip.name}/{name}", f"its box {box} is empty"))
             continue
         data = checksum = None
-        if image is None:
+        if frame is None:
             assert box is not None
             window = box
         else:
-            sizes_differ |= original_size not in (None, image.shape[1::-1])
-            original_size = image.shape[1::-1]
+            width, height = frame.shape[1::-1] if frame_sizes is None else frame
+            sizes_differ |= original_size not in (None, (width, height))
+            original_size = width, height
             window = source_window(original_size, fit, box)
-            try:
-                data = encode_crop(image, window, size, suffix)
-            except ValueError as error:  # a box outside the image
-                skipped.append((f"{clip.name}/{name}", str(error)))
+            if not overlaps_image(window, original_size):
+                reason = f"its box {window} lies outside the image of {width} x {height} pixels"
+                skipped.append((f"{clip.name}/{name}", reason))
                 continue
-            checksum = zlib.crc32(data)
+            if frame_sizes is None:
+                data = encode_crop(frame, window, size, suffix)
+                checksum = zlib.crc32(data)
         subject = encode_subject(clip, t, window, size)
         rows.append((name, *window, data, checksum, encode_points(clip, t), *subject))
     if length > num_read and not skipped:

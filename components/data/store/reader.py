@@ -341,17 +341,19 @@ class FrameStore:
         """Return a frame (H, W, 3), uint8 RGB."""
         number = self._number(clip, t)
         if number not in self._image_cache:
-            image = self._decode(clip, t)
-            if self.image_size and image.shape[:2] != as_pair(self.image_size):
-                image = fit_image(image, self.image_size)[0]
+            image = self._resize(self._decode(clip, t))
             if not self._fits_cache:
                 return image
             self._image_cache[number] = image
         return self._image_cache[number].copy()
 
     def iter_images(self, clip: int, frames: Sequence[int]) -> Iterator[Array]:
-        """Yield `image` for some frames of a clip."""
-        return (self.image(clip, t) for t in frames)
+        """Yield `image` for ascending frames of a clip, without caching them."""
+        return map(self._resize, self._iter_decoded(clip, frames))
+
+    def _resize(self, image: Array) -> Array:
+        has_size = not self.image_size or image.shape[:2] == as_pair(self.image_size)
+        return image if has_size else fit_image(image, self.image_size)[0]
 
     def detailed(self, clip: int, t: int) -> Array:
         """Return a frame at the resolution of its recording; as `image` if that is unavailable.
@@ -417,16 +419,24 @@ class FrameStore:
         return 0 < num_bytes <= self._cache_bytes
 
     def _decode(self, clip: int, t: int) -> Array:
-        number = self._number(clip, t)
-        [data] = next(self._query("SELECT image FROM frames WHERE number = ?", (number,)))
-        image = None if data is None else cv2.imdecode(np.frombuffer(data, np.uint8), 1)
-        if image is None:
-            problem = "has no image" if data is None else "is damaged"
-            raise OSError(
-                f"frame {t} of '{self.name(clip)}' in '{self.root}' {problem}. "
-                f"`keypoint-zoo check-data {shell.quote(str(self.root))}` says more."
-            )
-        return cv2.cvtColor(image, cv2.COLOR_BGR2RGB)
+        [image] = self._iter_decoded(clip, [t])
+        return image
+
+    def _iter_decoded(self, clip: int, frames: Sequence[int]) -> Iterator[Array]:
+        for t, data in zip(frames, self._iter_encoded(clip, frames)):
+            image = None if data is None else cv2.imdecode(np.frombuffer(data, np.uint8), 1)
+            if image is None:
+                problem = "has no image" if data is None else "is damaged"
+                raise OSError(
+                    f"frame {t} of '{self.name(clip)}' in '{self.root}' {problem}. "
+                    f"`keypoint-zoo check-data {shell.quote(str(self.root))}` says more."
+                )
+            yield cv2.cvtColor(image, cv2.COLOR_BGR2RGB)
+
+    def _iter_encoded(self, clip: int, frames: Sequence[int]) -> Iterator[bytes | None]:
+        """Yield the JPEG or PNG file of ascending frames of a clip."""
+        query = "SELECT image FROM frames WHERE number = ?"
+        return (next(self._query(query, (self._number(clip, t),)))[0] for t in frames)
 
     def window(self, clip: int, t: int) -> Crop:
         """Return (left, top, width, height), in original pixels, of a frame's crop."""

@@ -25,6 +25,7 @@ from components.data.store.database import (
     keep_lent_tables,
     lend_missing_tables,
     open_database,
+    open_temporary_database,
     read_about,
 )
 from components.data.store.encode import EncodedClip, encode_clip
@@ -123,17 +124,7 @@ def prepare(
         work = partial(search_and_encode, recordings, encode) if recordings else encode
         list(map_distributed(work, ()))
         return PrepareResult(0, 0, 0, [])
-    about = {
-        "format": FORMAT_VERSION,
-        **origin,
-        "image_size": size,
-        "fit": fit,
-        "names": list(reader.keypoint_names),
-        "edges": [list(edge) for edge in reader.edges],
-        "flip_pairs": [list(pair) for pair in reader.flip_pairs],
-        "title": reader.about.title,
-        "licence": reader.about.licence,
-    }
+    about = _describe_set(reader, origin, size, fit)
     with claim_folder(out), translate_disk_errors(out / STORE_FILE):
         database, count = _open_for_writing(out, about), 1
         try:
@@ -181,6 +172,58 @@ def prepare(
             if not count:  # the next attempt may then use other options
                 (out / STORE_FILE).unlink()
     return PrepareResult(count, frames, count - num_existing, skipped)
+
+
+def prepare_temporary(
+    reader: Any,
+    results: Iterable[tuple[RawClip, EncodedClip]],
+    *,
+    origin: dict[str, Any],
+    image_size: int,
+) -> sqlite3.Connection:
+    """Write encoded clips of a reader into a set that lasts only as long as the connection to it.
+
+    Its tables are those that `prepare` writes with the same arguments.
+
+    Raises:
+        OSError: its temporary file cannot be written.
+    """
+    database = open_temporary_database()
+    try:
+        _create_tables(database, _describe_set(reader, origin, image_size, "stretch"))
+        with database:
+            _append_clips(database, results)
+            database.execute("INSERT INTO about VALUES ('complete', 'true')")
+    except sqlite3.OperationalError as error:
+        raise OSError(
+            f"cannot write a temporary file: {error}. Set TMPDIR to a folder with space."
+        ) from error
+    return database
+
+
+def _describe_set(reader: Any, origin: dict[str, Any], size: int, fit: str) -> dict[str, Any]:
+    """Return the entries of the table ``about`` that must match for a set to be extended."""
+    return {
+        "format": FORMAT_VERSION,
+        **origin,
+        "image_size": size,
+        "fit": fit,
+        "names": list(reader.keypoint_names),
+        "edges": [list(edge) for edge in reader.edges],
+        "flip_pairs": [list(pair) for pair in reader.flip_pairs],
+        "title": reader.about.title,
+        "licence": reader.about.licence,
+    }
+
+
+def _create_tables(database: sqlite3.Connection, about: dict[str, Any]) -> None:
+    with database:
+        database.execute("BEGIN")
+        for statement in (*TABLES.strip().split(";\n"), *OPTIONAL_TABLES):
+            database.execute(statement.removesuffix(";"))
+        facts = {**about, "release": RELEASE}
+        rows = [(key, json.dumps(value)) for key, value in facts.items()]
+        database.executemany("INSERT INTO about VALUES (?, ?)", rows)
 
 
 def _recall_crops(reader: Any, database: sqlite3.Connection) -> None:
@@ -280,13 +323,7 @@ def _open_for_writing(out: Path, about: dict[str, Any]) -> sqlite3.Connection:
     database.execute("PRAGMA synchronous = NORMAL")
     if not database.execute("SELECT count(*) FROM sqlite_master").fetchone()[0]:
         database.execute(f"PRAGMA page_size = {PAGE_BYTES}")
-        with database:
-            database.execute("BEGIN")
-            for statement in (*TABLES.strip().split(";\n"), *OPTIONAL_TABLES):
-                database.execute(statement.removesuffix(";"))
-            facts = {**about, "release": RELEASE}
-            rows = [(key, json.dumps(value)) for key, value in facts.items()]
-            database.executemany("INSERT INTO about VALUES (?, ?)", rows)
+        _create_tables(database, about)
         return database
     stored = read_about(database)
     requested = json.loads(json.dumps(about))

@@ -17,7 +17,7 @@ from components.predictors.learned_prior import LearnedPrior
 from components.predictors.savp import Savp, apply_kernels
 from registry import ConfigError, build, load_config
 from registry.contract import Batch, Outputs
-from zoo.tracking.inference.predict import predict_to_files
+from zoo.tracking.inference.predict_files import predict_to_files
 
 
 def test_divergence_is_torch_s_and_its_own_monte_carlo_estimate():

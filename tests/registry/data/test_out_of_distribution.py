@@ -28,7 +28,7 @@ from tests.support.runs import tiny_config
 from tests.support.zoo_packages import loadable_package, read_config
 from tests.support.zoo_packages import write_config as replace_config
 from zoo.errors import IntegrityError
-from zoo.tracking.inference.predict import predict_to_files
+from zoo.tracking.inference.predict_files import predict_to_files
 
 NAMES = ["keypointgan-puppets", "factorized-puppets", "fomm-puppets", "forecast-puppets"]
 XY = torch.tensor([[[-0.5, 0.0], [0.5, 0.0]]])  # both 0.5 from their mean

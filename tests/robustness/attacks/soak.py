@@ -226,7 +226,7 @@ class Soak:
 
         import zoo
         from zoo.models.pull import pull
-        from zoo.tracking.inference.predict import predict_to_files
+        from zoo.tracking.inference.predict_files import predict_to_files
 
         out, cache, dest = self.place / "life/out", self.place / "life/c", self.place / "life/d"
         images, video = torch.rand(2, 3, 64, 64), self.video

@@ -23,9 +23,8 @@ from registry.io.folders import LeftOut
 from registry.runtime.progress import write_line
 from registry.subject_selection import parse_selection
 from zoo.models.preprocess import ImageLike, Preprocess
+from zoo.tracking.inference.crops.open_crops import open_crops
 from zoo.tracking.inference.crops.prepared import list_recordings
-from zoo.tracking.inference.crops.stored import store_crops
-from zoo.tracking.inference.crops.streamed import stream_crops
 from zoo.tracking.inference.predictor import Predictor
 
 Source = ImageLike | NDArray[Any] | torch.Tensor | Iterable[ImageLike | NDArray[Any] | torch.Tensor]
@@ -171,11 +170,7 @@ def locate(
             "{name}: cropping to the subject, as in training. For whole frames, give --no-crop."
         )
         write_line(Finding("cropping", message, "info", name=recording.path))
-    opened = (
-        store_crops(cropping, recording, folder) if folder else stream_crops(cropping, recording)
-    )
-    with opened as crops:
-        crops.needs_subject = cropping.is_learned
+    with open_crops(cropping, recording, folder) as crops:
         predictor.restrict(crops)
         yield crops
 

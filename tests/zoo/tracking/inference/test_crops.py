@@ -1,9 +1,10 @@
 """Prediction on crops: streamed or stored, of a subject that hides, and of files that change."""
 
 import csv
+import os
 import pickle
 import shutil
-import sqlite3
+import sys
 import tempfile
 import tracemalloc
 from dataclasses import replace
@@ -23,7 +24,7 @@ from registry.findings import collect_findings
 from registry.subjects import Mask, Subjects, SubjectTrack
 from tests.support.zoo_packages import loadable_package
 from zoo.models.model import Model
-from zoo.tracking.inference.predict import predict_to_files
+from zoo.tracking.inference.predict_files import predict_to_files
 from zoo.tracking.inference.predictor import Predictor
 from zoo.tracking.parts.detectors.motion import Motion
 
@@ -109,13 +110,58 @@ def test_streamed_crops_give_the_result_of_the_stored_ones(package, model, name,
     np.testing.assert_array_equal(streamed.masks, of_set.masks)
 
 
+def assert_command_and_function_agree(model, source, **options):
+    """Compare the arrays that the command writes with those of `zoo.predict`, bit for bit."""
+    expected = zoo.predict(model, source, **options)
+    assert has_points(expected).any()
+    [result] = predict_to_files(model, [source], "out", formats=["npz"], video=False, **options)
+    written = zoo.Tracks.load(result.files[0])
+    for field in ("xy", "scores", "sizes", "times"):
+        np.testing.assert_array_equal(getattr(written, field), getattr(expected, field))
+    return written
+
+
+def test_both_skip_the_same_crops_and_pad_them_alike(of_crops, monkeypatch):
+    crops = np.tile([10.4, -12, 45, 45], (LENGTH, 1))  # beyond the top, and not the model's size
+    crops[4, 0] = 500
+    crops[9, 2:] = 0.2
+    answer(monkeypatch, crops=crops)
+    of_crops.preprocess = replace(of_crops.preprocess, crop_size=48)
+    clip = save("clip.mp4", walk(PATH))
+    for _ in range(2):  # the second command reads the stored crops
+        tracks = assert_command_and_function_agree(of_crops, clip)
+    assert np.flatnonzero(~has_points(tracks)).tolist() == [4, 9]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="other systems refuse such names")
+def test_both_crop_a_recording_whose_name_is_not_utf_8(of_crops):
+    folder = save("frames", walk(PATH))
+    name = os.fsdecode("3_ä.png".encode("latin-1"))
+    (folder / "3.png").rename(folder / name)
+    folder = folder.rename(os.fsdecode("mäuse".encode("latin-1")))
+    assert_command_and_function_agree(of_crops, folder)
+    store = FrameStore(f"out/{folder}_cropped")
+    assert (store.file(0), store.frame_name(0, 3)) == (str(folder.absolute()), name)
+
+
+def test_stored_crops_follow_the_colour_behind_transparent_pixels(of_crops, monkeypatch):
+    answer(monkeypatch)
+    frames = walk(PATH)
+    alpha = np.uint8(255) * (frames[..., 2:] < 100)
+    folder = save("frames", np.concatenate((alpha, frames), axis=-1))
+    for background in ((0, 0, 0), (255, 255, 255)):
+        of_crops.preprocess = replace(of_crops.preprocess, background=background)
+        assert_command_and_function_agree(of_crops, folder)
+
+
 def test_frames_in_memory_are_cropped_without_a_set_or_an_image_file(model, monkeypatch):
     frames = walk(RETURNS)
     expected = zoo.predict(model, save("frames", frames), finder="motion")
     save("images", frames[:3])  # which has the name that messages give to frames in memory
-    for module, name in ((sqlite3, "connect"), (tempfile, "mkdtemp")):
-        monkeypatch.setattr(module, name, None)
+    monkeypatch.setattr(tempfile, "mkdtemp", None)
+    files = set(Path().rglob("*"))
     tracks = zoo.predict(model, frames, finder="motion")
+    assert set(Path().rglob("*")) == files
     np.testing.assert_array_equal(tracks.xy, expected.xy)
     np.testing.assert_array_equal(tracks.masks, expected.masks)
     assert (tracks.source, tracks.masks.frames[59]) == ("", "images/000059")

@@ -25,7 +25,7 @@ from zoo.cli import main
 from zoo.tracking.inference import predict as predict_module
 from zoo.tracking.inference.chain.pose import PoseEstimator
 from zoo.tracking.inference.crops.prepared import assign_individuals
-from zoo.tracking.inference.predict import predict_to_files
+from zoo.tracking.inference.predict_files import predict_to_files
 from zoo.tracking.results.result_files import draw_tracks, marker_reference_size
 
 LENGTH, SIDE = 40, 32

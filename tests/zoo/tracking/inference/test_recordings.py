@@ -22,7 +22,8 @@ from zoo.cli import main
 from zoo.tracking.inference.chain.pose import PoseEstimator
 from zoo.tracking.inference.crops.cropping import Cropping
 from zoo.tracking.inference.crops.stored import store_crops
-from zoo.tracking.inference.predict import predict, predict_recordings, predict_to_files
+from zoo.tracking.inference.predict import predict, predict_recordings
+from zoo.tracking.inference.predict_files import predict_to_files
 
 NUM_FRAMES = 24
 # a camera that drops frame 5, and halves its rate of 20 per second after frame 12
@@ -63,8 +64,7 @@ def write_folder(folder, frames):
 
 
 def crop_recording(video, folder):
-    with store_crops(Cropping(None, None, None, 2.0, 32, 32, "cpu"), Recording(video), folder):
-        pass
+    store_crops(Cropping(None, None, None, 2.0, 32, 32, "cpu"), Recording(video), folder)
 
 
 @pytest.mark.parametrize("is_earlier_release", [False, True])

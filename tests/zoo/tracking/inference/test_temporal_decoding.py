@@ -17,7 +17,8 @@ from tests.support.zoo_packages import loadable_package
 from zoo.cli import main
 from zoo.tracking.inference.chain import temporal_decoding
 from zoo.tracking.inference.chain.temporal_decoding import choose_peaks, find_peaks
-from zoo.tracking.inference.predict import predict, predict_to_files
+from zoo.tracking.inference.predict import predict
+from zoo.tracking.inference.predict_files import predict_to_files
 
 LENGTH, SWAPPED = 20, [7, 8, 15]
 LEFT, RIGHT = (-0.5, 0.1), (0.55, -0.3)

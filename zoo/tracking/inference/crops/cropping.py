@@ -1,6 +1,7 @@
 """How a model's subjects are cut out of a recording: as those of its training set were."""
 
-from collections.abc import Mapping, Sequence
+import contextlib
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -11,13 +12,13 @@ from components.data.media.resize import DEFAULT_CROP_SCALE
 from registry.build import build
 from registry.errors import OptionError
 from registry.image_size import ImageSize, as_pair
+from registry.runtime.device import use_device
+from registry.runtime.progress import write_line
 from registry.subject_selection import Selection, divide_selection
 from registry.subjects import LABEL_FREE_FINDER, MOTION_FINDER
 from zoo.models.model import Model
 from zoo.tracking.finders.subjects.find import finder_config
 from zoo.tracking.parts.readers.video import Video
-
-NOTHING_CROPPED = "none of the frames of '{}' could be cropped."
 
 
 def has_learned_crops(model: Model) -> bool:
@@ -113,12 +114,25 @@ class Cropping:
         }
         return {key: value for key, value in options.items() if value is not None}
 
-    def make_reader(self, recording: Recording) -> Video:
-        """Return the reader that finds the subjects of a recording; all share the networks."""
+    def describe_origin(self, recording: Recording) -> dict[str, Any]:
+        """Return the reader and the options that the prepared set of a recording records."""
+        options = {"raw": str(recording.path.absolute()), **self.describe(recording)}
+        return {"reader": "video", "options": options}
+
+    @contextlib.contextmanager
+    def open_reader(self, recording: Recording) -> Iterator[Video]:
+        """Provide the reader that searches a recording on `device`, and then print its notes.
+
+        All recordings share the finder's networks.
+        """
         options = self.describe(recording)
         if (key := "finder" in options) not in self._readers:
             node = {"type": "readers/video", **options, "raw": (), "subject": None}
             self._readers[key] = build(node, "readers/video", "readers")
             self._readers[key].default_finder = LABEL_FREE_FINDER
-        self._readers[key].take(recording, self.select(recording), self.subject is not None)
-        return self._readers[key]
+        reader = self._readers[key]
+        reader.take(recording, self.select(recording), self.subject is not None)
+        with use_device(self.device):
+            yield reader
+        for note in reader.notes:
+            write_line(note)

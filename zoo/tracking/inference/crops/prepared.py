@@ -1,4 +1,4 @@
-"""The clips of a prepared set or of a subject finder, as the recordings that they were cut from."""
+"""The clips of a prepared set, as the recordings that they were cut from."""
 
 import contextlib
 from collections.abc import Iterator, Sequence
@@ -25,11 +25,10 @@ from registry.instances import PossibleIdSwitch
 from registry.runtime.progress import track_progress, write_line
 from registry.subjects import FILE_FINDER
 from registry.type_aliases import Array
-from zoo.tracking.inference.crops.protocol import Crops
 
 
 class PreparedRecording(Recording):
-    """The clips that were cut from one recording, whether a prepared set holds them or not.
+    """The clips of a prepared set that were cut from one recording.
 
     Clips that overlap in time are different individuals; one that starts after another has ended
     may continue it. Frames that no clip covers stay on the time axis, without points, and so do
@@ -45,9 +44,10 @@ class PreparedRecording(Recording):
     is_prepared = True
     needs_subject = False
 
-    def __init__(self, store: Crops, file: str, clips: Sequence[int]) -> None:
+    def __init__(self, store: FrameStore, file: str, clips: Sequence[int]) -> None:
         super().__init__(Path(file), [])
-        self.store, self.clips = store, clips
+        self.store = store
+        self.clips = clips
         findings = list(map(store.finding, clips))
         self.doubts = list(dict.fromkeys(filter(None, (each.get("doubt") for each in findings))))
         self._num_left_out = max(each.get("unreadable", 0) for each in findings)
@@ -108,7 +108,7 @@ class PreparedRecording(Recording):
     @cached_property
     def is_replaced(self) -> bool:
         """Whether the recording has changed since its set was prepared; a line says so once."""
-        if not isinstance(self.store, FrameStore) or not is_replaced(self.store, self.clips[0]):
+        if not is_replaced(self.store, self.clips[0]):
             return False
         message = (
             "'{name}' has changed since '{root}' was prepared. The points and masks are those of "
@@ -136,7 +136,7 @@ class PreparedRecording(Recording):
         is_sparse = finding.get("sparse_masks", finding.get("finder") == FILE_FINDER)
         if is_sparse or finding.get("rough_masks", True):
             return np.zeros(0, int)
-        if (key := (clip, self.part)) not in self._lost:  # streamed masks are encoded for this
+        if (key := (clip, self.part)) not in self._lost:
             is_lost = [self.store.subject_png(clip, t) is None for t in self._chosen(clip).tolist()]
             self._lost[key] = np.flatnonzero(is_lost)
         return self._lost[key]

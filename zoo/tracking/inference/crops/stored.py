@@ -2,7 +2,6 @@
 
 import contextlib
 import hashlib
-from collections.abc import Iterator
 from pathlib import Path
 
 from components.data.media.recording import Recording
@@ -12,50 +11,43 @@ from components.data.store.writer import prepare
 from registry.io.atomic import write_text
 from registry.io.folders import claim_file
 from registry.io.provenance import digest_files
-from registry.runtime.device import use_device
 from registry.runtime.progress import write_line
 from zoo.tracking.inference.crops.cropping import Cropping
-from zoo.tracking.inference.crops.prepared import PreparedRecording
 
 FINGERPRINT_FILE = "recordings.sha256"  # beside the crops: identifies the files they were made of
 
 
-@contextlib.contextmanager
-def store_crops(
-    cropping: Cropping, recording: Recording, folder: Path
-) -> Iterator[PreparedRecording]:
-    """Provide the crops of a recording from the set in a folder, which is made or renewed first.
+def store_crops(cropping: Cropping, recording: Recording, folder: Path) -> FrameStore:
+    """Return the prepared set of a recording in a folder, which is made or renewed if necessary.
 
     Raises:
         OSError, ValueError: the recording cannot be cropped, or the set cannot be written.
         ConfigError: the folder holds the set of another recording.
     """
-    options = {"raw": str(recording.path.absolute()), **cropping.describe(recording)}
+    origin = cropping.describe_origin(recording)
     with claim_file(folder):
         _discard_outdated(folder, recording, cropping)
         stored = {}
         with contextlib.suppress(OSError, ValueError):  # missing, or interrupted
             stored = FrameStore(folder).about["options"]
-        if any(stored.get(key) != options[key] for key in ("raw", "crop_scale")):
-            origin = {"reader": "video", "options": options}
-            with use_device(cropping.device):
-                reader = cropping.make_reader(recording)
+        if any(stored.get(key) != origin["options"][key] for key in ("raw", "crop_scale")):
+            with cropping.open_reader(recording) as reader:
                 prepare(reader, folder, origin=origin, image_size=cropping.size)
-            for note in reader.notes:
-                write_line(note)
-    # each frame is read once, so a cache would only take memory
-    store = FrameStore(folder, cropping.image_size, cache=False)
-    yield PreparedRecording(store, store.file(0), range(len(store.lengths)))
+    # Each frame is read once, so a cache would only take memory.
+    return FrameStore(folder, cropping.image_size, cache=False)
 
 
 def _discard_outdated(folder: Path, recording: Recording, cropping: Cropping) -> None:
     """Delete the crops if their files or options have changed, and record the present state."""
-    files, digest = [str(file.absolute()) for file in recording.files], None
+    files = [str(file.absolute()) for file in recording.files]
+    digest = None
     with contextlib.suppress(OSError):  # reading its frames reports that
         digest = digest_files(files)
     # The paths count too, because they name the clips and the frames.
     content = ascii([(files, digest)])
     content += " as displayed" * bool(recording.reader and recording.reader.is_mirrored_or_oblique)
+    if recording.is_images and recording.background:  # the crops show it behind transparent pixels
+        content += f" on {recording.background}"
     search = cropping.describe(recording)
     content += "".join(ascii(search[key]) for key in search if key != "crop_scale")
     prefix = f"{str(recording.path.absolute())!a} "

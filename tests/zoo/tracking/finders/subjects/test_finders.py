@@ -1,12 +1,18 @@
 """Finders on generated footage, against the masks and the camera that it was drawn with."""
 
+import contextlib
+
 import cv2
 import numpy as np
 import pytest
 
+from components.data.media.frame_cache import FrameCache
+from components.data.media.recording import Recording
 from components.data.motion.analysis import analyze
 from components.data.motion.windows import box_centers, draw_mask, follow_boxes
+from registry.build import protocol_mismatch
 from registry.errors import MissingWeightsError
+from registry.protocols import SubjectFinder
 from registry.subject_selection import Selection
 from registry.subjects import Mask, Prompt, Subjects, SubjectTrack
 from tests.support.tiny.handheld import BLUE, ColourFinder, RedFinder, shot
@@ -128,6 +134,36 @@ def test_the_camera_is_measured_from_frame_to_frame():
     assert np.isnan(steps[0]).all()
     moved = [cv2.perspectiveTransform(np.array([[[200.0, 50.0]]]), step) for step in steps[1:]]
     assert np.abs(np.array(moved) - (200 - 3 * 4, 50)).max() < 0.5
+
+
+def test_a_finder_may_give_its_argument_any_name():
+    class Named:
+        def find(self, footage):
+            return Subjects()
+
+    class Unnamed:
+        def find(self):
+            return Subjects()
+
+    assert not protocol_mismatch(Named, SubjectFinder)
+    assert "must be find(recording)" in protocol_mismatch(Unnamed, SubjectFinder)
+
+
+def test_a_finder_gets_one_frame_for_each_image_within_its_region(tmp_path):
+    frames = np.random.default_rng(0).integers(0, 256, (4, 40, 60, 3), np.uint8)
+    for t, frame in enumerate(frames):
+        cv2.imwrite(str(tmp_path / f"{t}.png"), frame[..., ::-1])
+    (tmp_path / "1.png").write_bytes(b"damaged")
+    whole = Recording(tmp_path)
+    errors = []
+    with contextlib.closing(FrameCache()) as cache:
+        view = whole.cached(cache, errors.append).transformed(lambda frame: frame[5:25, 10:40])
+        next(iter(view))  # a pass that stops early must not leave the cache short
+        for _ in range(2):
+            np.testing.assert_array_equal(list(view), frames[[0, 2, 2, 3], 5:25, 10:40])
+    assert (view.num_frames, view.size_of(3), len(errors)) == (4, (30, 20), 1)
+    np.testing.assert_array_equal(view.read(3), frames[3, 5:25, 10:40])
+    np.testing.assert_array_equal(list(whole.head(1)), frames[:1])
 
 
 class Unwanted:
