@@ -365,7 +365,7 @@ def warm(*modules: str) -> None:
         "zoo.cli.app",
         "zoo.models.load",
         "zoo.hub.download",
-        "zoo.tracking.inference.predict",
+        "zoo.tracking.inference.predict_files",
         "zoo.drawing.animate",
         "zoo.models.verify",
     )
