@@ -6,13 +6,18 @@ import cv2
 import numpy as np
 import pytest
 
+from components.data.media.frame_cache import FrameCache
+from components.data.media.recording import Recording
+from components.data.motion.analysis import analyze
 from components.data.motion.windows import box_centers, draw_mask, follow_boxes
+from registry.build import protocol_mismatch
 from registry.errors import MissingWeightsError
+from registry.protocols import SubjectFinder
+from registry.subject_selection import Selection
 from registry.subjects import Mask, Prompt, Subjects, SubjectTrack
 from tests.support.tiny.handheld import BLUE, ColourFinder, RedFinder, shot
-from tests.support.tiny.recordings import animal, floor, walk
+from tests.support.tiny.recordings import animal, floor, search_frames, walk
 from zoo.tracking.finders.subjects.find import find_subjects, locate_subject
-from zoo.tracking.finders.subjects.footage import Footage
 from zoo.tracking.parts.detectors.auto import Auto
 from zoo.tracking.parts.detectors.features import Features
 from zoo.tracking.parts.detectors.sam2 import Sam2
@@ -21,9 +26,9 @@ FPS = 20.0
 
 
 def find(frames, finder=None, subject=None):
-    prompt = subject and Prompt.parse(subject)
-    with contextlib.closing(Footage(lambda: frames, FPS, prompt=prompt)) as footage:
-        return find_subjects(finder or Auto(moving=ColourFinder()), footage)
+    selection = Selection({1: [Prompt.parse(subject)]} if subject else {})
+    with search_frames(frames, FPS, selection=selection) as recording:
+        return find_subjects(finder or Auto(moving=ColourFinder()), recording)
 
 
 def ious(found, masks):
@@ -123,16 +128,46 @@ def test_photographs_of_any_size_are_cropped_one_by_one():
 
 def test_the_camera_is_measured_from_frame_to_frame():
     frames = [cv2.resize(frame, None, fx=3, fy=3) for frame in shot(5)[0]]
-    with contextlib.closing(Footage(lambda: frames, FPS)) as footage:
-        steps = footage.camera_steps
-    assert footage.camera.moves
+    with search_frames(frames, FPS) as recording:
+        steps = analyze(recording).camera_steps
+    assert analyze(recording).camera.moves
     assert np.isnan(steps[0]).all()
     moved = [cv2.perspectiveTransform(np.array([[[200.0, 50.0]]]), step) for step in steps[1:]]
     assert np.abs(np.array(moved) - (200 - 3 * 4, 50)).max() < 0.5
 
 
+def test_a_finder_may_give_its_argument_any_name():
+    class Named:
+        def find(self, footage):
+            return Subjects()
+
+    class Unnamed:
+        def find(self):
+            return Subjects()
+
+    assert not protocol_mismatch(Named, SubjectFinder)
+    assert "must be find(recording)" in protocol_mismatch(Unnamed, SubjectFinder)
+
+
+def test_a_finder_gets_one_frame_for_each_image_within_its_region(tmp_path):
+    frames = np.random.default_rng(0).integers(0, 256, (4, 40, 60, 3), np.uint8)
+    for t, frame in enumerate(frames):
+        cv2.imwrite(str(tmp_path / f"{t}.png"), frame[..., ::-1])
+    (tmp_path / "1.png").write_bytes(b"damaged")
+    whole = Recording(tmp_path)
+    errors = []
+    with contextlib.closing(FrameCache()) as cache:
+        view = whole.cached(cache, errors.append).transformed(lambda frame: frame[5:25, 10:40])
+        next(iter(view))  # a pass that stops early must not leave the cache short
+        for _ in range(2):
+            np.testing.assert_array_equal(list(view), frames[[0, 2, 2, 3], 5:25, 10:40])
+    assert (view.num_frames, view.size_of(3), len(errors)) == (4, (30, 20), 1)
+    np.testing.assert_array_equal(view.read(3), frames[3, 5:25, 10:40])
+    np.testing.assert_array_equal(list(whole.head(1)), frames[:1])
+
+
 class Unwanted:
-    def find(self, footage):
+    def find(self, recording):
         raise AssertionError("a static camera needs no network")
 
 
@@ -176,7 +211,7 @@ def test_a_wrong_prompt_is_explained(subject, message):
 )
 def test_a_wrong_answer_names_the_finder(track, message):
     class Wrong:
-        def find(self, footage):
+        def find(self, recording):
             return Subjects(tracks=[SubjectTrack(**track)])
 
     with pytest.raises(ValueError, match=f"Wrong: .*{message}"):
@@ -215,14 +250,14 @@ def test_a_subject_that_enters_fits_into_its_crops():
 @pytest.mark.parametrize("has_rig", [False, True])
 def test_the_belt_of_a_treadmill_is_no_pan(has_rig, monkeypatch):
     # as in a long recording, whose distant frames cannot be aligned
-    monkeypatch.setattr("zoo.tracking.finders.subjects.footage.camera_motion", lambda frames: 0.0)
+    monkeypatch.setattr("components.data.motion.analysis.camera_motion", lambda frames: 0.0)
     noise = np.random.default_rng(0).integers(30, 55, (40, 100, 1), np.uint8).repeat(3, axis=2)
     belt = cv2.resize(noise, None, fx=4, fy=4, interpolation=cv2.INTER_NEAREST)
     frames = [belt[:, 5 * t :][:, :240].copy() for t in range(16)]
     for frame in frames if has_rig else ():
         frame[20:30] = 220
-    with contextlib.closing(Footage(lambda: frames, FPS)) as footage:
-        assert footage.camera.moves != has_rig
+    with search_frames(frames, FPS) as recording:
+        assert analyze(recording).camera.moves != has_rig
 
 
 @pytest.mark.slow
@@ -230,8 +265,8 @@ def test_a_slow_pan_is_noticed_in_a_long_recording():
     noise = np.random.default_rng(0).integers(0, 256, (24, 700, 3), np.uint8)
     world = cv2.resize(noise, None, fx=4, fy=4)
     frames = [world[:, t : t + 320] for t in range(2400)]
-    with contextlib.closing(Footage(lambda: frames, FPS)) as footage:
-        assert footage.camera.moves
+    with search_frames(frames, FPS) as recording:
+        assert analyze(recording).camera.moves
 
 
 @pytest.mark.parametrize(
