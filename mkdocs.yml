@@ -47,29 +47,30 @@ nav:
   - Home: index.md
   - Installation: getting-started.md
   - Upgrading: upgrading.md
-  - Tutorials:
-      - Track your animal: tutorials/track-your-animal.md
-      - Discover and animate: tutorials/discover-and-animate.md
-      - Compare the papers: tutorials/compare-the-papers.md
-      - Build a method: tutorials/build-a-method.md
-  - Guides:
-      - From Python: guides/python.md
-      - People and rodents: guides/people-and-rodents.md
-      - Faces and cats: guides/heads.md
-      - Keypoints from a few labels: guides/keypoints-from-labels.md
-      - Landmarks without labels: guides/own-video.md
-      - Animation: guides/animation.md
-      - Prediction: guides/predict.md
-      - Arenas and zones: guides/arenas.md
-      - Datasets and labels: guides/data.md
+  - Methods and zoo:
+      - "Tutorial: compare the papers": tutorials/compare-the-papers.md
+      - "Tutorial: build a method": tutorials/build-a-method.md
       - Train a published method: guides/training.md
+      - Datasets and labels: guides/data.md
       - Evaluation: guides/evaluation.md
       - Components and plugins: guides/components.md
       - Your own training loop: guides/own-loop.md
       - Coming from mmpose: guides/mmpose.md
       - GPUs and clusters: guides/distributed.md
       - Models and the Hub: guides/publishing.md
-      - Troubleshooting: guides/troubleshooting.md
+  - Tracking:
+      - "Tutorial: track your animal": tutorials/track-your-animal.md
+      - From Python: guides/python.md
+      - People and rodents: guides/people-and-rodents.md
+      - Keypoints from a few labels: guides/keypoints-from-labels.md
+      - Landmarks without labels: guides/own-video.md
+      - Prediction: guides/predict.md
+      - Arenas and zones: guides/arenas.md
+  - Drawing:
+      - "Tutorial: discover and animate": tutorials/discover-and-animate.md
+      - Faces and cats: guides/heads.md
+      - Animation: guides/animation.md
+  - Troubleshooting: guides/troubleshooting.md
   - Results:
       - Bundled models: results/models.md
       - The papers' methods: results/papers.md

@@ -24,6 +24,7 @@ import registry
 import zoo
 from registry import contract, docstrings
 from registry.config import Data, Evaluate, Train
+from registry.part_locations import PART_PACKAGES, find_part_modules
 from zoo.catalog.entry import BUILTIN_PROVIDER
 from zoo.cli.app import COMMANDS, EXIT_CODES
 from zoo.cli.parser import Parser
@@ -182,25 +183,36 @@ def component_page() -> Iterator[str]:
     """Yield the blocks of the reference of built-in components."""
     yield "# Components"
     yield (
-        "Every built-in registered name. `keypoint-zoo components NAME` prints the same, also for "
+        "Every built-in registered name: first the parts of the methods, and then those of the "
+        "applications for tracking and for drawing. "
+        "`keypoint-zoo components NAME` prints the same, also for "
         "plugins. To write one, see [components and plugins](../guides/components.md)."
     )
-    for role_name, role in registry.ROLES.items():
-        yield f"## {role_name}"
-        for name in role.built_in():
-            doc = docstrings.read_component_doc(name)
-            yield f"### {name}"
-            yield markdown(doc.summary)
-            yield from paragraphs(doc.text)
-            rows = [
-                (f"`{name}`", "required" if default is None else f"`{default}`", markdown(meaning))
-                for name, _, default, meaning in doc.arguments
-            ]
-            if rows:
-                yield table(("argument", "default", "meaning"), rows)
-            notes = [f"- {k}: {markdown(v)}" for k, v in doc.sections.items() if k != "Example"]
-            if notes:
-                yield "\n".join(notes)
+    for package, prefix in zip(PART_PACKAGES, ("", "Tracking: ", "Drawing: "), strict=True):
+        for role in registry.ROLES:
+            modules = find_part_modules(role)
+            names = [name for name, module in modules.items() if module.startswith(package)]
+            if names:
+                yield f"## {prefix}{role}"
+            for name in names:
+                yield from component_section(name)
+
+
+def component_section(name: str) -> Iterator[str]:
+    """Yield the blocks that describe one built-in component."""
+    doc = docstrings.read_component_doc(name)
+    yield f"### {name}"
+    yield markdown(doc.summary)
+    yield from paragraphs(doc.text)
+    rows = [
+        (f"`{name}`", "required" if default is None else f"`{default}`", markdown(meaning))
+        for name, _, default, meaning in doc.arguments
+    ]
+    if rows:
+        yield table(("argument", "default", "meaning"), rows)
+    notes = [f"- {k}: {markdown(v)}" for k, v in doc.sections.items() if k != "Example"]
+    if notes:
+        yield "\n".join(notes)
 
 
 def option_page() -> Iterator[str]:
