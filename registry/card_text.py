@@ -11,10 +11,10 @@ class CardText:
         summary: completes the sentence "This model ...", without a full stop.
         commands: lines that follow ``keypoint-zoo``, with ``{}`` in place of the model's name.
         cropped_subject: what ``predict`` takes a crop of, such as "one head".
-        example: Python code that uses ``model``. ``{count}`` is its number of landmarks, and
-            ``{frames}`` that of the frames which it needs.
-        imports: those of the example, if they are others than NumPy and ``zoo``.
-        limit: sentences on what it cannot do, in place of those on the shape of its input.
+        example: Python code that uses ``model``. ``{count}`` is replaced by the number of
+            landmarks, and ``{frames}`` by the number of frames that the model needs.
+        imports: the example's imports, if it needs others than NumPy and ``zoo``.
+        limit: sentences on the model's limitations, which replace those on the shape of its input.
     """
 
     summary: str = ""

@@ -63,8 +63,8 @@ class Instances:
         fps: the frames per second of the recording; None if unknown.
         appearance: (M, D) float32, brightness and colour on each animal's body, on a scale of 0 to
             1; NaN if unknown. None unless the tracker has ``uses_appearance``.
-        anchors: (M,) int64, the individual that a person has said each instance is, or -1. None
-            if there are none, or unless the tracker has ``uses_anchors``.
+        anchors: (M,) int64, the individual that the user has labelled each instance as, or -1. None
+            if there are no such labels, or unless the tracker has ``uses_anchors``.
 
     Raises:
         ValueError: the shapes do not agree, the frames are not sorted, or a side or the frame rate

@@ -1,4 +1,4 @@
-"""What a part states about the fields that it reads and gives; see ``docs/internals.md``."""
+"""Ports: how a part declares its input and output fields; see ``docs/internals.md``."""
 
 import inspect
 from collections.abc import Callable, Mapping, Sequence, Set
@@ -10,11 +10,11 @@ Ports = tuple[str, ...]  # the type of ``reads`` and ``fills``; an entry is a na
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sizes:
-    """What is known about a part's place in a model when its arguments are worked out.
+    """The sizes from which a part's constructor arguments are inferred.
 
     Attributes:
-        arguments: those of the part so far, with its defaults.
-        is_new: whether the part has replaced another one. If not, its choices should stay.
+        arguments: the part's arguments so far, including its defaults.
+        is_new: whether the part has replaced another one. If not, its arguments should be kept.
         num_landmarks: K of the model; 0 if nothing states it.
         image_size: height and width of the images that the part works on.
         out_channels: the channels that the next part takes; None if it takes any number.
@@ -40,13 +40,15 @@ class Port(str):
 
     Args:
         name: such as ``drawn`` or ``appearance.codes``. A port equals its name.
-        channels: their number; or the name of the constructor's argument that gives it, which then
-            follows from the neighbour; or a function that returns the numbers that fit, best first.
+        channels: the number of channels; or the name of the constructor argument that sets it,
+            which is then inferred from the neighbouring part; or a function that returns the valid
+            numbers, best first.
         stride: the side of the image divided by that of the field.
-        blank: the value of an empty pixel, 0 or -1; a drawn one is 1.
+        blank: the value of a background pixel, 0 or -1; a drawn pixel is 1.
         layout: whether it is a ``map`` of several pixels or a ``vector`` of one.
         optional: the part also works without the field; its number of channels is then 0.
-        initial: values, repeated, near which the maps after the K heatmaps should start.
+        initial: the approximate initial values of the maps after the K heatmaps, repeated as
+            needed.
 
     Example:
         >>> port = Port("drawn", channels="num_landmarks", stride=2, blank=0)
@@ -90,15 +92,15 @@ def get_connector(pipeline_class: type) -> Any:
 
 
 def get_static_method(cls: type, name: str) -> Any:
-    """Return a static method, or None; a class may have another member of that name for itself."""
+    """Return the static method ``name`` of a class; None if it is missing or not static."""
     member = inspect.getattr_static(cls, name, None)
     return member.__func__ if isinstance(member, staticmethod) else None
 
 
 def get_ports(part: Any, attribute: Literal["reads", "fills"] = "reads") -> dict[str, Port]:
-    """Return the ports that a class, or the class of an object, states; by name.
+    """Return the ports, by name, that a class or an object's class declares.
 
-    A subclass with a ``forward`` of its own inherits none, since they may no longer be true.
+    A subclass that overrides ``forward`` inherits no ports, since they may no longer apply.
     """
     for cls in (part if isinstance(part, type) else type(part)).__mro__:
         if attribute in cls.__dict__:

@@ -32,10 +32,10 @@ class RawClip:
         visible: see Shapes; all visible if None.
         scene: the static background of the whole camera view, (h, w, 3) uint8 RGB, possibly
             downscaled; None if unknown.
-        subject_masks: for each frame, as a finder has drawn them; empty if there are none.
-        camera_steps: (T, 3, 3) homographies that take the background from each frame's
-            predecessor to it, in original pixels; NaN where unknown. None for a static camera.
-        finding: what the finder says of the clip, as plain data; None if there was no finder.
+        subject_masks: the subject finder's mask for each frame; empty if there are none.
+        camera_steps: (T, 3, 3) homographies that map the background from frame t - 1 to frame t, in
+            original pixels; NaN where unknown. None for a static camera.
+        finding: the subject finder's report on the clip, as plain data; None without a finder.
     """
 
     name: str

@@ -37,7 +37,7 @@ PREPARE_AGAIN_HINT = "To give --subject, prepare the recording again with anothe
 
 @dataclass(frozen=True, slots=True)
 class Prompt:
-    """The user's word on where the subject is in one frame.
+    """A point or a box with which the user marks the subject in one frame.
 
     Attributes:
         box: around the subject; a point on it has no width and no height.
@@ -90,9 +90,9 @@ class Candidate(NamedTuple):
     """A subject that the user can choose by its number.
 
     Attributes:
-        number: from 1 in each shot, the most prominent first; 0 for a subject that only its class
-            or its place has chosen.
-        label: what it seems to be, such as "dog".
+        number: the rank in its shot, from 1 for the most prominent; 0 for a subject that was chosen
+            only by class or by position.
+        label: the predicted class, such as "dog".
         frame, box: where it was seen.
     """
 
@@ -107,8 +107,8 @@ class Mask:
 
     Args:
         pixels: (h, w), true on the subject.
-        window: the box of the frame over which they are stretched; by default (0, 0, w, h).
-            Everything outside is background.
+        window: the box of the frame that ``pixels`` covers; by default (0, 0, w, h). Everything
+            outside is background.
     """
 
     __slots__ = ("_bits", "_shape", "window")
@@ -129,7 +129,7 @@ class Mask:
 
     @property
     def box(self) -> Box:
-        """The box close around the subject; the window if the mask is empty."""
+        """The subject's tight bounding box; the window if the mask is empty."""
         rows, columns = (np.flatnonzero(self.pixels.any(axis=axis)) for axis in (1, 0))
         if not len(rows):
             return self.window
@@ -139,7 +139,7 @@ class Mask:
 
     @property
     def area(self) -> float:
-        """The subject's pixels of the frame."""
+        """The subject's area, in pixels of the frame."""
         return float(self.pixels.mean() * self.window[2] * self.window[3])
 
 
@@ -153,10 +153,10 @@ class SubjectTrack:
         masks: one for each frame, None where there is none; empty if the finder draws no masks.
         crops: (T, 4) the squares that are cut out. If a finder leaves them out, they follow the
             boxes smoothly.
-        erase_others: is given the T frames, and yields them without the other subjects. Another
-            process may call it, so it must be picklable.
-        subject: its number from 1, which all tracks of one subject share; 0 if that is unknown.
-        candidate: what the finder has taken it for, if that knows classes.
+        erase_others: a function that takes the T frames, and yields them without the other
+            subjects. Another process may call it, so it must be picklable.
+        subject: the subject's number, from 1, shared by all its tracks; 0 if unknown.
+        candidate: the candidate that the track follows, if the finder predicts classes.
         unsure: the stretches in which the finder doubts its masks, as ranges of its T frames.
     """
 
@@ -185,19 +185,20 @@ class Subjects:
     """The subjects of a recording.
 
     Attributes:
-        tracks: none if the whole frames are to be used.
+        tracks: the subjects' tracks; empty if the whole frames are to be used.
         notes: sentences for the user, which begin in lower case.
         doubt: why the finder is unsure that it has the right subject; empty if it is sure.
         has_rough_masks: the masks show only what moves, with its shadow. They are drawn and
             compared with landmarks, but no loss learns from them.
         fills_image: there are no tracks because the subject is as large as the frames.
         scene: the static background (h, w, 3) uint8 of the whole frame, at any resolution.
-        locate: returns the box of the subject in another picture of the same scene, or None.
-            Without it, the finder is given that picture as a recording of one frame.
-        finder: the registered name of the finder, if it is another than the one that was asked.
+        locate: returns the box of the subject in another picture of the same scene, or None. If
+            ``locate`` is None, the finder is run on that picture as a recording of one frame.
+        finder: the registered name of the finder that did the work, if the called finder delegated
+            it.
         candidates: the subjects among which the finder has chosen, whether taken or not.
         supervision: the labels, or the models trained on labels, that the masks come from.
-        choice: the numbers or the place by which the user has chosen, as text.
+        choice: the user's selection by number or position, as text.
     """
 
     tracks: Sequence[SubjectTrack] = ()
@@ -218,8 +219,8 @@ class Camera:
     """What the camera does in a recording.
 
     Attributes:
-        moves: whether it pans, zooms or shakes.
-        shift: how far it moves the background, as a share of the frame's width.
+        moves: whether the camera pans, zooms or shakes.
+        shift: the background's displacement, as a fraction of the frame's width.
         cuts: the frames with which a new shot begins.
         takes_photographs: whether the frames have nothing to do with each other.
     """

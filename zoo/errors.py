@@ -56,7 +56,7 @@ class NotAPackageError(ZooError, ValueError, code=USAGE):
 
 
 class NoWeightsError(ZooError, FileNotFoundError, code=NOT_FOUND):
-    """The entry is known, but has no weights; the text has one line per way to get some."""
+    """The entry is known, but has no weights; the message lists the ways to get them."""
 
     def __str__(self) -> str:
         lines = str(self.args[0] if self.args else "")[:MAX_MESSAGE_CHARS].split("\n")
@@ -76,7 +76,7 @@ class HubUnreachableError(ZooError, ConnectionError, code=NETWORK):
 
 
 class DownloadError(ZooError, ConnectionError, code=NETWORK):
-    """An address does not give the whole file."""
+    """A download failed or is incomplete."""
 
 
 class IntegrityError(ZooError):

@@ -17,12 +17,12 @@ Choice = str | int | Sequence[float] | Tensor | None
 class Condition(nn.Module):
     """Embeds a class or a vector. A predictor that has this as a submodule is conditional.
 
-    Its pipeline then calls it with the further argument ``condition``.
+    The predictor's pipeline then passes the predictor the extra argument ``condition``.
 
     Args:
         key: the entry of ``Batch.extra`` that holds the condition.
         values: the names of the classes, or the length C of a vector.
-        width: D.
+        width: the size D of the embedding.
 
     Shapes:
         class numbers (B,) or vectors (B, C) -> (B, 1, D); one for each time, (B, T) or (B, T, C),
@@ -108,8 +108,8 @@ def conditioned(
     """Return a predictor that is bound to a batch's condition, or to one that a user has chosen.
 
     Raises:
-        MissingFieldError: the batch lacks it.
-        ValueError: the predictor takes none, or another one.
+        MissingFieldError: the batch lacks the condition.
+        ValueError: the predictor takes no condition, or a different one.
     """
     layer = find_condition(predictor)
     if layer is None:

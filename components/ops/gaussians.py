@@ -76,7 +76,7 @@ def positive_definite(cov: Tensor, floor: float = 1e-6) -> Tensor:
 
 
 def circular(xy: Tensor, variance: float, aspect: float = 1.0) -> Tensor:
-    """Return covariances that are round in the pixels of a map with this width / height.
+    """Return covariances that are isotropic in pixels, for maps of width / height ``aspect``.
 
     Shapes:
         (B, K, 2) -> (B, K, 2, 2)

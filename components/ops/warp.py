@@ -64,7 +64,7 @@ def warp_at_own_size(
 
 
 def freedom(displacements: Tensor) -> Tensor:
-    """Return how far a network may depart from plain warping: 0 if nothing moves, and at most 1.
+    """Return a weight for a network's deviation from plain warping: 0 without motion, up to 1.
 
     A picture in its own pose then stays as it is, even if it is unlike the training images.
 

@@ -18,11 +18,11 @@ from registry.ports import Port, Sizes, get_connector, get_ports, get_static_met
 
 
 class Wiring:
-    """What the ``connect_parts`` of a pipeline works with. A *slot* is the name of its argument.
+    """The interface of a pipeline's ``connect_parts``. A *slot* is a pipeline argument's name.
 
     Args:
         draft: the config.
-        path: the pipeline's key in it.
+        path: the pipeline's key in the config.
 
     Attributes:
         image: a random image (1, 3, H, W), which a pipeline may replace by a smaller one.
@@ -40,7 +40,7 @@ class Wiring:
         self._last_giver = path
 
     def connect(self) -> Wiring:
-        """Let the pipeline connect its parts, if it says how; return this object."""
+        """Call the pipeline's ``connect_parts``, if it has one; return this object."""
         if connect_parts := get_connector(self.draft.get_class(self.path)):
             connect_parts(self)
             self.size("")
@@ -52,7 +52,7 @@ class Wiring:
         return f"{self.path}.{slot}" if slot else self.path
 
     def argument(self, name: str) -> Any:
-        """Return an argument of the pipeline, or with dots one of a part; None if there is none."""
+        """Return a pipeline argument, or a part's argument by dotted name; None if missing."""
         path, _, name = self.key(name).rpartition(".")
         has_part = is_component(get_node(self.draft.cfg, path))
         return self.draft.get_arguments(path).get(name) if has_part else None
@@ -67,7 +67,7 @@ class Wiring:
         return get_ports(self.get_class(slot))
 
     def offer(self, name: str, value: Any, slot: str = "") -> None:
-        """Offer a field, or a dataclass of them, to later parts; it comes from ``slot``."""
+        """Make a field from ``slot``, or a dataclass of fields, available to later parts."""
         self.fields = {k: v for k, v in self.fields.items() if k.partition(".")[0] != name}
         self.fields |= iter_fields(name, value)
         self.givers[name] = self.key(slot if slot and self.get_class(slot) else "")
@@ -77,13 +77,13 @@ class Wiring:
         """Size the part in a slot, build it, and return its output for these inputs.
 
         Args:
-            slot: must be filled.
-            inputs: of its ``forward``.
-            out_channels: what the next part takes.
+            slot: the slot of the part; it must not be empty.
+            inputs: the arguments of the part's ``forward``.
+            out_channels: the number of channels that the next part takes.
 
         Raises:
-            MisfitError: it cannot take what it is offered.
-            ConfigError: it cannot be built.
+            MisfitError: the part cannot take the offered fields.
+            ConfigError: the part cannot be built.
         """
         self.size(slot, out_channels)
         for port in self.reads(slot).values():
@@ -129,7 +129,7 @@ class Wiring:
             return {}  # the rule of its base concerns an argument that this class fixes
 
     def sizes(self, key: str, out_channels: int | None = None) -> Sizes:
-        """Return what is known about the place of the part with this key."""
+        """Return the `Sizes` from which the arguments of the part at ``key`` are inferred."""
         return Sizes(
             arguments=self.draft.get_arguments(key),
             is_new=self.draft.is_new(key),
@@ -141,7 +141,7 @@ class Wiring:
         )
 
     def accepted_channels(self, slot: str, port: Port) -> Sequence[int]:
-        """Return the numbers of channels that a port takes as its part stands; empty for any."""
+        """Return the channel counts that a port accepts at present; empty if it accepts any."""
         if callable(port.channels):
             return port.channels(self.sizes(self.key(slot))) if self.draft.num_landmarks else ()
         count = port.channels

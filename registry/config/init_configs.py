@@ -21,7 +21,7 @@ from registry.config.syntax import YAML_SUFFIXES
 from registry.errors import ConfigError, did_you_mean, prefix_errors
 
 CONFIG_SUFFIXES = (".py", *YAML_SUFFIXES)
-MAX_INIT_DEPTH = 10  # init configs that start from each other
+MAX_INIT_DEPTH = 10  # maximum length of a chain of init configs
 
 Source = Path | Mapping[str, Any]
 
@@ -31,11 +31,11 @@ class InitConfigResolver:
     """Resolves the init configs of one config.
 
     Attributes:
-        resolve: returns a source resolved, given options and the keyword ``chain``.
+        resolve: ``resolve(source, options, chain=...)`` returns the resolved config of a source.
         source: the config's file, or the config as it was saved.
         data: the file of ``--data``, if any.
         files: the config's file and its bases; empty for a saved config.
-        edits: those of the user's files, and last that of the options.
+        edits: overrides from each user config, followed by those from ``--cfg-options``.
         chain: names of the init configs that led here; empty for the requested config.
     """
 
@@ -56,13 +56,14 @@ class InitConfigResolver:
         """Return the resolved init configs by name.
 
         Args:
-            cfg: with its options applied.
-            embedded: the ``origins`` that it already had.
-            options: its options, of which some also apply to an init config.
+            cfg: the config, with its options applied.
+            embedded: the ``origins`` that the config already had.
+            options: the config's options, some of which also apply to an init config.
             part_options: the options that a recipe passes to all its parts.
 
         Raises:
-            ConfigError: one is wrong, disagrees with the options, or starts from itself.
+            ConfigError: an init config is invalid, conflicts with the options, or depends on
+                itself.
         """
         init_configs = {}
         for name, init_source in self._find_sources(cfg, embedded, options).items():
@@ -86,7 +87,8 @@ class InitConfigResolver:
                 continue
             try:
                 init_configs[name] = init_cfg = resolve(shared)
-            except ConfigError as error:  # its part may be of a class without a child's argument
+            # The init config's class may lack an argument that a child config sets.
+            except ConfigError as error:
                 others = {k: v for k, v in of_children.items() if not k.startswith("model.")}
                 init_configs[name] = init_cfg = resolve(frames | share({**others, **options}))
                 add_inferences(cfg, [inference("init_unchanged", "train.init", error=str(error))])
@@ -94,7 +96,8 @@ class InitConfigResolver:
             if options:
                 nodes: list[Mapping[str, Any]] = [original, cfg, init_original, init_cfg]
                 if any(key.endswith("train.iterations") for key in options):
-                    nodes = list(map(without_schedules, nodes))  # each has a length of its own
+                    # Each config has its own number of iterations.
+                    nodes = list(map(without_schedules, nodes))
                 init_from.check_consistent_options(nodes[0], nodes[1], name, nodes[2], nodes[3])
         return init_configs
 
@@ -142,7 +145,7 @@ class InitConfigResolver:
 
 
 def _edits_since_named(name: str, edits: Sequence[Edit]) -> list[Edit]:
-    """Return the edits that came after the last one that put an init config in ``train.init``."""
+    """Return the edits after the last edit that put ``name`` in ``train.init``."""
     later: list[Edit] = []
     for edit in edits:
         values = (str(v) for key, v in edit.written.items() if key.startswith("train.init."))

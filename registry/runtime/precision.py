@@ -79,7 +79,7 @@ def describe_precisions(networks: Sequence[NetworkPrecision]) -> list[str]:
 
 @contextmanager
 def use_precision(name: str) -> Iterator[None]:
-    """Set the precision of frozen networks for the work that this thread begins within the block.
+    """Set the precision of frozen networks for work that this thread starts within the block.
 
     It applies to ``zoo.predict``, ``zoo.fit`` and training. The methods of a loaded model always
     compute in float32. Results in int8 repeat exactly only on one installation and kind of CPU.
@@ -88,9 +88,9 @@ def use_precision(name: str) -> Iterator[None]:
     ``float32`` turns that off too, for all networks and, since torch has one flag, in all threads.
 
     Args:
-        name: ``float32``, ``int8``, ``bfloat16``, or ``auto`` for the fastest one of the device. A
+        name: ``float32``, ``int8``, ``bfloat16``, or ``auto`` for the device's fastest precision. A
             device that lacks a precision computes in float32, and a line on stderr says so. Only
-            ``auto`` checks int8 on the images of the work.
+            ``auto`` validates int8 on the actual input images.
 
     Raises:
         ValueError: there is no such precision.

@@ -44,29 +44,31 @@ def evaluate(
     picture: PathLike | None = None,
     judge: str | None = None,
 ) -> Scores:
-    """Score a model beside its baselines, keypoints against labels, or an animation.
+    """Score a model against its baselines, keypoints against labels, or an animation.
 
     Args:
         ref: a run, anything else that :func:`zoo.load` takes, or a loaded model, which is left
-            unchanged. With ``labels``, it is `Tracks` or a file of them, with ``predictions`` a
-            config, and with ``clip`` an animation.
+            unchanged. With ``labels``, ``ref`` is `Tracks` or a file of tracks; with
+            ``predictions``, a config; and with ``clip``, an animation.
         data: a prepared set with labels, or a config whose data are used. With ``without_labels``,
             any prepared set, video or folder of images. By default, the config's own.
-        config: has the data and the metrics, and must describe the model; by default its own.
+        config: the config with the data and the metrics, which must describe the model; by default
+            the model's own config.
         options: dotted key -> value, applied to the config.
         without_labels: compute label-free scores, which also work on training images.
         protocol: score as other configs do: ``imm_bbc``, ``imm_bbc:accuracy`` or ``all``.
-        landmark_cache: a folder for each image's landmarks, for other metrics or to resume.
+        landmark_cache: a folder that caches each image's landmarks, for other metrics or to resume.
         labels: the true keypoints, in any format; see ``score_instances``.
         sigmas: the tolerances of OKS, with ``labels``: one for all keypoints, or one for each.
         predictions: a folder of images that another program has generated. The first call writes
             that program's inputs there, and returns no scores.
         device: where the model runs; by default, a GPU if one works.
         launcher: none, pytorch, slurm or mpi. Only the first process gets the scores.
-        clip: the video, GIF or folder of images that the animation should equal. The scores are
-            L1, AKD and MKR, each beside that of the unmoved picture.
+        clip: the video, GIF or folder of images that the animation should equal. The scores are L1,
+            AKD and MKR, each with the unanimated picture as its baseline.
         picture: the image that was animated; by default, the first frame of ``clip``.
-        judge: the model that finds named points in both; by default ``named-person-v2``.
+        judge: the model that finds named keypoints in the animation and in ``clip``; by default
+            ``named-person-v2``.
 
     Raises:
         ConfigError: the config is of another model, or its data are missing.

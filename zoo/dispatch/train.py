@@ -54,10 +54,11 @@ def train(
             data are used. By default, the config's own.
         work_dir: the folder of the run; by default ``work_dirs/CONFIG``, or that of a given run.
         options: dotted key -> value, such as ``{"train.iterations": 1000}``.
-        resume: True continues the run in ``work_dir``, if there is one, and only scores a finished
-            one again. A path names the checkpoint or the run to continue. The run keeps the
+        resume: True continues the run in ``work_dir``, if there is one; a finished run is only
+            scored again. A path names the checkpoint or the run to continue. The run keeps the
             settings in its ``config.json``, apart from those that the call changes.
-        rehearse: make a short run at full size, on generated figures (True) or on these clips.
+        rehearse: do a short trial run at full size, on generated figures if True, or else on the
+            given clips.
         download: accept the terms of Simplified Human3.6M, and fetch it if the config needs it and
             its folder is absent or empty. Otherwise a terminal asks first.
         amp: autocast to bfloat16.

@@ -66,12 +66,12 @@ MAX_BATCH_PIXELS = 2**19  # that are rendered at a time; more only fill the memo
 
 @dataclass(frozen=True, slots=True)
 class _Inputs:
-    """What a model is given of the picture and the video.
+    """The model's inputs from the source picture and the driving video.
 
     Attributes:
         canvas: the picture.
-        iter_pairs: yields each driving frame, and what the model sees of it.
-        windows: those that follow a moving subject, if any.
+        iter_pairs: yields each driving frame, and the model input made from it.
+        windows: the crop windows that follow a moving subject, if any.
     """
 
     canvas: Canvas
@@ -107,45 +107,46 @@ def animate(
 ) -> Render | AnimationResult:
     """Return a clip in which a picture moves like the driving video.
 
-    A model with a ``working_size`` renders the whole image at its own size, and takes
-    ``box`` and ``layer``. Any other renders what it sees of the image, at the model's size and in
-    that part's aspect ratio. Each frame is shown when the driving video shows it. Of a damaged
-    video, the readable frames are used, with a warning. Each shot of an edited video is animated
-    by itself.
+    A model with a ``working_size`` renders the whole image at the image's size, and takes ``box``
+    and ``layer``. Any other model renders only the part of the image that it gets as input, at the
+    model's size and in that part's aspect ratio. The result keeps the timestamps of the driving
+    video. If the video is damaged, its readable frames are used, with a warning. Each shot of an
+    edited video is animated separately.
 
     Args:
         model, device: as for :func:`zoo.predict`.
         source, driving: the picture and the video, as :func:`zoo.predict` takes them. For a model
-            of people, ``driving`` may also be a result of that, or its file.
+            of people, ``driving`` may also be the tracks from :func:`zoo.predict`, or their file.
         out: write the result to this .mp4 or .gif, frame by frame, in place of returning it. A
             .webm or .mov keeps transparency. A video keeps the sound. No input is overwritten.
         absolute: copy the driving poses instead of moving relative to a reference frame.
         best_frame: take the driving frame that is closest to the source's pose as the reference,
             even if the first is nearly as close.
         side_by_side: show source, driving frame and result next to each other.
-        adapt_scale: scale the motion by the spread of the source's landmarks over the video's.
-            A person's motion always has that scale.
+        adapt_scale: scale the motion by the ratio of the landmarks' spread in the source to that in
+            the video. For people, the motion is always scaled.
         batch_size: frames in memory at a time.
-        crop: follow the video's subject, as ``prepare video`` does, and find the subject of
-            the image. If the model has layers, the subject also travels through the image. For a
-            model of VoxCeleb, crop both to their faces instead. None crops for a model that has
-            learned from crops, unless both inputs are such crops.
-        box: (left, top, width, height) in pixels: the part of the image to animate. Where faces
-            or heads are looked for, it only chooses one.
+        crop: follow the video's subject, as ``prepare video`` does, and find the subject of the
+            image. If the model has layers, the subject also moves across the image. For a model
+            trained on VoxCeleb, crop both inputs to their faces instead. With None, a model trained
+            on crops gets crops, unless both inputs already are such crops.
+        box: (left, top, width, height) in pixels: the part of the image to animate. For a model
+            that detects faces or heads, the box only selects which one to animate.
         layer: ``render``, or the ``mask``, ``foreground`` or ``background`` of a model with layers.
-            Its ``subject`` is transparent outside the mask.
+            ``subject`` gives the foreground, transparent outside the mask.
         reference_frame: the index of the driving frame that has the source's pose. By default it is
-            the first of each shot, unless another is clearly more like the source. A person needs
-            none: it only says when they stand in their own place.
+            the first of each shot, unless another is clearly more like the source. A model of
+            people needs no reference pose: there, it is only the frame in which the person stands
+            at their position in the source.
         driving_box: like ``box``, it chooses the face or the person of the driving video.
-        face_model: a portrait model, with whose face finder both inputs are cropped as in VoxCeleb.
-            It implies ``crop``, which by itself uses ``flow-portraits``.
+        face_model: a portrait model whose face finder crops both inputs as in VoxCeleb. Giving it
+            implies ``crop``; with ``crop`` alone, ``flow-portraits`` is used.
         finder, subject: as for ``zoo.predict``; they concern the video, and imply ``crop``.
 
     Returns:
         The clip (T, H, W, 3), with a fourth channel if it is transparent.
-        ``about["reference_frame"]`` is the driving frame to which the motion of its first shot
-        is relative, or the one that was named. With ``out``, only a summary.
+        ``about["reference_frame"]`` is the given ``reference_frame``, or else the reference frame
+        of the first shot. With ``out``, only a summary is returned.
 
     Raises:
         ZooError, ConfigError: the model does not exist, or does not animate images.
@@ -282,7 +283,8 @@ def animate(
             not best_frame,
             has_follower,
         )
-    # A shot without the subject is left to the driver before it, which reports that as lost.
+    # A shot without the subject keeps the previous shot's driver, which reports the subject as
+    # lost.
     runs = divide(shots[-1].stop, [each.start for each in references])
 
     def iter_shot_outputs() -> Iterator[tuple[Image, Outputs, int]]:
@@ -363,9 +365,10 @@ def _check_has_subject(drawing: Drawing, inputs: _Inputs, path: Path) -> None:
 def _iter_crops(
     model: Any, video: Recording, windows: Mapping[int, Crop]
 ) -> Iterator[tuple[Image, Image]]:
-    """Yield a window of each driving frame, and what the model sees of it.
+    """Yield a crop of each driving frame, and the model input made from it.
 
-    Each of the ``windows`` holds from its frame on, and the first also before that.
+    ``windows`` maps a frame number to the crop used from that frame on. The first crop also applies
+    to all earlier frames.
     """
     starts = list(windows)
     for number, frame in enumerate(iter_same_size(video)):
@@ -400,9 +403,9 @@ def iter_outputs(
     """Render the window of a canvas in the pose of each driving frame.
 
     Args:
-        model, drawing, canvas: what draws, how, and its source.
-        frames: each driving frame, and what the model sees of it.
-        initial: what it sees of the frame in the source's pose; None copies the driving poses.
+        model, drawing, canvas: the renderer, its input handling, and the source picture.
+        frames: each driving frame, and the model input made from it.
+        initial: the model input of the reference frame; None copies the driving poses.
         batch_size: the most frames at a time; fewer if they are large.
         adapt_scale: see :func:`animate`.
 

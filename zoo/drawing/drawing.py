@@ -1,4 +1,4 @@
-"""How a loaded model sees pictures, and at which size it draws them.
+"""Convert pictures to a loaded model's input, and choose the size at which it renders.
 
 This file alone chooses the kind of `Canvas`, so the commands can use every model alike.
 """
@@ -47,13 +47,14 @@ def load_for_drawing(model: Model | PathLike, device: str | None) -> tuple[Model
 
 
 def _with_own_detector(model: Model) -> Model:
-    """Let a model that has a detector, but draws only crops, draw these into whole pictures."""
+    """Wrap a model that has a detector but renders only crops, so that it renders whole images."""
     renders = as_renders(model)
     if renders is None or model.instance_detector is None or finds_subject(model):
         return model
     size = model.preprocess and model.preprocess.image_size
     if renders.driver or isinstance(model, Forecasts) or not isinstance(size, int):
-        return model  # pipelines/heads would hide its driver or its forecast, and cuts squares
+        # Pipelines/heads would hide the driver or the forecast, and needs square crops.
+        return model
     pipeline = Heads(
         image_pipeline=cast(Any, model), instance_detector=model.instance_detector, image_size=size
     )
@@ -63,7 +64,7 @@ def _with_own_detector(model: Model) -> Model:
 
 
 class Drawing:
-    """How a loaded model sees pictures, and at which size it draws them.
+    """Converts pictures to a loaded model's input, and chooses the size at which it renders.
 
     Args:
         model: from ``zoo.load``, with a ``preprocess``.
@@ -83,7 +84,8 @@ class Drawing:
         if box is not None and model.draws_locally:
             self._choice = {"box": to_crop(box, "--box")}
         elif box is not None:
-            if not has_learned_crops(model):  # whose box takes the place of the finder's
+            # For a model trained on crops, the box replaces the finder's.
+            if not has_learned_crops(model):
                 self.require_own_size("--box")
             self.preprocess = replace(self.preprocess, crop=to_crop(box, "--box"), frame_size=None)
 
@@ -110,24 +112,24 @@ class Drawing:
         return SquareCanvas(*preprocess.fitted(picture))
 
     def keep_transparent(self, canvas: Canvas, clip: Recording, t: int = 0) -> Canvas:
-        """Give a canvas the opacity of the frame that it was made from, if the model draws that."""
+        """Copy the alpha of frame ``t`` of ``clip`` to the canvas, if the model renders alpha."""
         if self._model.draws_opacity and self.background == WHITE:
             canvas.opacity = read_opacity(clip, t, canvas.picture)
         return canvas
 
     def find_subject(self, region: Image, where: str) -> Landmarks:
-        """Return the pose that a model finds by itself; without one, ValueError names ``where``."""
+        """Return the pose of the model's subject; else raise a ValueError that names ``where``."""
         pose: Landmarks = self._model.find_subject(self.to_tensor([region]), where, **self._choice)
         return pose
 
     def needs_crops(self, clip: Recording) -> bool:
-        """Return whether the model has learned from crops, and the frames of a clip are none."""
+        """Return whether the model was trained on crops, and the clip's frames are not crops."""
         if finds_subject(self._model) or not has_learned_crops(self._model):
             return False
         return self.preprocess.crop is None and not Cropping.of_model(self._model).is_crop(clip)
 
     def narrow(self, canvas: Canvas) -> Canvas:
-        """Return a canvas; only its window, if the model cannot paste that into the picture."""
+        """Return the canvas, reduced to its window if the model cannot paste into the picture."""
         if self._any_size:
             return canvas
         size, border = self.preprocess.image_size, cv2.BORDER_REPLICATE
@@ -144,7 +146,7 @@ class Drawing:
         warn_if_unusual(self._model, seen, str(name))
 
     def reopen(self, fitted: tuple[Image, NDArray[Any]], read: Callable[[], Image]) -> Canvas:
-        """Return a canvas from what ``preprocess.fitted`` gave, or else ``read`` its picture."""
+        """Return a canvas of ``read()`` if the model renders at any size, else of ``fitted``."""
         return self.canvas(read()) if self._any_size else SquareCanvas(*fitted)
 
     def to_tensor(self, images: Sequence[Image]) -> Tensor:
@@ -154,7 +156,7 @@ class Drawing:
         return batch.permute(0, 3, 1, 2).to(parameter.dtype, copy=True).div_(255)
 
     def remember(self, frame: Image) -> Image:
-        """Return what a forecast needs of a frame before the last one, which is a small copy."""
+        """Return the copy of a context frame that a forecast needs, downscaled where possible."""
         model = self._model
         has_background = find_method(model, "iter_forecast") and getattr(
             model, "context_background", False
@@ -168,9 +170,9 @@ class Drawing:
     def forecast(
         self, context: Sequence[Image], canvas: Canvas, steps: int, where: str, **options: Any
     ) -> Iterable[Outputs]:
-        """Return what follows some frames from `remember`, the last of which is the canvas.
+        """Predict ``steps`` frames after ``context``, from `remember`, which ends at the canvas.
 
-        Each has its ``render``, and its landmarks and layers if the model gives these.
+        Each output has a ``render``, and landmarks and layers if the model gives these.
         """
         model = self._model
         iterate = find_method(model, "iter_forecast")

@@ -39,12 +39,13 @@ def edit(
     Args:
         model, device: as for :func:`zoo.predict`.
         image: a picture as :func:`zoo.predict` takes it; of a video, the first frame.
-        move: a landmark's index or name -> (x, y) by which it moves, in pixels of the picture.
-            A group of the model moves as one, and so do all names that begin with ``left_ear``.
+        move: a landmark's index or name -> its displacement (x, y), in pixels of the picture. The
+            name of one of the model's groups moves the whole group, and a prefix such as
+            ``left_ear`` moves all landmarks whose names begin with ``left_ear_``.
         out: a PNG file to which the result is also written.
         layer: ``render``, or the ``mask``, ``foreground`` or ``background`` of a model with layers.
-            Its ``subject`` is transparent outside the mask. ``all`` shows what :func:`layers`
-            returns side by side.
+            ``subject`` gives the foreground, transparent outside the mask. ``all`` shows the
+            pictures of :func:`layers` side by side.
         box, crop, subject: as for :func:`zoo.swap`.
 
     Returns:

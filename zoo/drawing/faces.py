@@ -1,4 +1,4 @@
-"""The faces of ``animate``: which ones it uses, and crops of them for models of VoxCeleb."""
+"""Select the faces for ``animate``, and crop them for models trained on VoxCeleb."""
 
 from collections.abc import Iterator, Sequence
 from functools import partial
@@ -25,10 +25,10 @@ from zoo.drawing.reference_frames import ShotReference
 from zoo.drawing.shots import ShotReader
 
 DEFAULT_FACE_MODEL = "flow-portraits"
-# The side of a crop of VoxCeleb, in sides of the head window. FOMM's authors add a tenth on each
-# side of the box in which a detected face stays throughout its clip.
+# The size of a VoxCeleb crop, relative to the head window. FOMM's authors add a tenth on each side
+# of the box in which a detected face stays throughout its clip.
 CROP_SIDE = 0.68
-MAX_CROP_SHIFT = 0.25  # of that side; a face that moves further is cut off
+MAX_CROP_SHIFT = 0.25  # of the crop size; a face that moves further is cut off
 
 
 def expects_face_crops(model: Any) -> bool:
@@ -41,7 +41,7 @@ def expects_face_crops(model: Any) -> bool:
 class FacePair:
     """The largest face of a picture, and in each shot of a video the face whose lips move most.
 
-    If there are others, a line on stderr says how to choose them.
+    If there are other faces, a line on stderr says how to choose them.
 
     Args:
         model: a loaded model that is driven by a face, whose face finder is used.
@@ -52,7 +52,7 @@ class FacePair:
         reference_frame: the frame that the user has named, if any.
 
     Attributes:
-        face: that of the picture.
+        face: the selected face of the picture.
 
     Raises:
         ConfigError: the model is of another kind.
@@ -97,7 +97,7 @@ class FacePair:
 
     @torch.no_grad()
     def find_references(self, prefer_first: bool) -> list[ShotReference]:
-        """Return the reference of each shot that has a face: the named frame, or the likest.
+        """Return the reference of each shot with a face: the user's frame, or the most similar.
 
         Raises:
             ValueError: the video has no face, or the named frame has none.
@@ -119,9 +119,9 @@ class FacePair:
 
     @torch.no_grad()
     def find_driving_windows(self) -> dict[int, Crop]:
-        """Return the same square of each shot that has a face, by its first frame.
+        """Return a VoxCeleb-style crop box for each shot with a face, keyed by its first frame.
 
-        It stays still, so that the head moves in it. For the errors, see `find_references`.
+        The box is static, so that the head moves within it. For the errors, see `find_references`.
         """
         return {
             shot.start: _frame_heads(
@@ -179,7 +179,7 @@ def _check_box(box: Box | None, size: Sequence[int], flag: str) -> None:
 
 
 def _report_choice(name: str, rule: str, flag: str, boxes: Sequence[Box]) -> None:
-    """Say which of several faces is used, which is the first, and how to choose another."""
+    """Report that the first of several faces is used, and how to choose another."""
     if len(boxes) > 1:
         used, *others = (" ".join(map(str, (flag, *box))) for box in boxes)
         place = 1 + sorted(boxes, key=lambda box: 2 * box[0] + box[2]).index(boxes[0])

@@ -41,7 +41,7 @@ from zoo.drawing.shots import find_shots
 from zoo.models.model import Model
 from zoo.tracking.inference.inputs import Source
 
-MAX_COLUMNS, ROW_HEIGHT = 8, 320  # of the picture of all layers; the most pixels
+MAX_COLUMNS, ROW_HEIGHT = 8, 320  # limits of the figure of all layers; the height is in pixels
 FINAL_SECONDS = 0.8  # over which the frame rate at a clip's end is measured
 ASSUMED_FPS = "'{path}' has no timestamps, so it counts as {fps:g} frames per second. Give --fps."
 
@@ -71,26 +71,27 @@ def forecast(
 ) -> Render | ForecastResult:
     """Return the last frames of a clip and, in a red border, those that a model predicts next.
 
-    A model with a ``working_size`` moves the pixels of the last frame, and the result has the size
-    of the clip, with the border inside it. Any other renders at its own size.
+    A model with a ``working_size`` warps the pixels of the last frame, and the result has the size
+    of the clip, border included. Any other model renders at the model's size.
 
     Args:
         model, device: as for :func:`zoo.predict`.
-        clip: as :func:`zoo.predict` takes it; one picture, if the model needs no more.
+        clip: as :func:`zoo.predict` takes it; one picture is enough if the model needs one frame.
         out: write the result to this .mp4 or .gif, frame by frame, in place of returning it.
         frames: number of frames to predict.
         fps: the clip's frames per second, in place of its timestamps. Without it, the forecast
             has the rate of the clip's last frames, or 25 if these have no timestamps.
         box: (left, top, width, height) in pixels: the part of the frames to forecast, for a model
             with a ``working_size``. For a model of heads, it only chooses the head.
-        border: draw the borders, grey and red.
+        border: draw a grey border on the given frames, and a red one on the predicted frames.
         condition: the name or number of a class, or a vector, for a model that takes one.
-        layer: ``all`` gives one picture, whose ``out`` is a .png. It has a column for up to eight
-            predicted frames, and rows of their landmarks, any mask and foreground, and renders.
+        layer: ``all`` returns one figure instead of a clip, and ``out`` must then be a .png. The
+            figure has a column for each of up to eight predicted frames, and rows for the
+            landmarks, any mask and foreground, and the renders.
 
     Returns:
-        The clip (T, H, W, 3), whose ``about["seen"]`` first frames are those that the model was
-        given. With ``out``, only that number.
+        The clip (T, H, W, 3), whose first ``about["seen"]`` frames are those that the model was
+        given. With ``out``, only the path and the numbers of frames are returned.
 
     Raises:
         ZooError, ConfigError: the model does not exist, or does not forecast.
@@ -114,7 +115,8 @@ def forecast(
     drawing = Drawing(model, ref, box)
     video = open_clip(clip, drawing.background, "clip")
     name = video.path
-    sees_time = find_method(model, "choose_frames") is not None  # and no fixed number of frames
+    # The number of context frames then depends on fps.
+    sees_time = find_method(model, "choose_frames") is not None
     times = find_uneven_times(video) if fps is None else None
     if fps is None and sees_time and video.stated_fps is None:
         write_line(Finding("assumed_fps", ASSUMED_FPS, "note", path=name, fps=video.fps))
@@ -172,9 +174,9 @@ def forecast(
 
 
 def _read_context(video: Recording, drawing: Drawing, most: int) -> tuple[list[Image], Image, int]:
-    """Return small copies of a clip's last frames, the very last one, and the clip's length."""
+    """Return small copies of a clip's last frames, the full last frame, and the clip's length."""
     context, last, length = deque[Image](maxlen=most), np.empty((0, 0, 3), np.uint8), 0
-    # A long clip is not reduced frame by frame, unless its header has overstated its length.
+    # Downscale only the end of a long clip, unless its header overstates its length.
     for start in dict.fromkeys((max(video.expected_length - 2 * most, 0), 0)):
         context.clear()
         for length, last in enumerate(video, 1):

@@ -29,7 +29,7 @@ class Render(np.ndarray):
     Attributes:
         fps: of a clip.
         times: (T,) in seconds, if the frames of a clip are unevenly spaced.
-        about: what else the function has found, as its docstring says.
+        about: further results, which the docstring of the producing function lists.
     """
 
     fps: float = DEFAULT_FPS
@@ -84,7 +84,8 @@ class Render(np.ndarray):
         """Write a picture as .png, or a clip as .mp4, .gif, .webm or .mov, marked as synthetic.
 
         Raises:
-            ValueError: the suffix is another, or the file exists and is no earlier result.
+            ValueError: the suffix is not supported, or the file exists and is not an earlier
+                result.
         """
         path, pixels = Path(path), np.asarray(self)
         if self.ndim == 4:

@@ -42,9 +42,9 @@ def swap(
 ) -> Render:
     """Return a grid in which each picture is drawn in the pose of every other.
 
-    The first row shows the poses, the first column the appearances. A rendering has the aspect
-    ratio of its appearance, and is centred on white if the pictures differ in shape. A model with a
-    ``working_size`` renders each at its own size.
+    The first row shows the poses, the first column the appearances. Each render has the aspect
+    ratio of its appearance picture, and is centred on white if the pictures differ in shape. A
+    model with a ``working_size`` renders at the size of each picture.
 
     Args:
         model, device: as for :func:`zoo.predict`.
@@ -52,8 +52,8 @@ def swap(
         out: a PNG file to which the grid is also written.
         box: (left, top, width, height) in pixels: the part of each picture to work on, for a model
             with a ``working_size``. For a model of heads, it only chooses the head.
-        crop: instead of a box, find the subject of each input as ``prepare video`` does. None crops
-            for a model that has learned from crops, unless the input is one already.
+        crop: instead of a box, find the subject of each input as ``prepare video`` does. With None,
+            a model trained on crops gets crops, unless the input already is a crop.
         subject: as for :func:`zoo.predict`; it implies ``crop``.
 
     Returns:

@@ -73,8 +73,8 @@ def score(
     Args:
         ref: any reference that :func:`zoo.load` accepts, or a loaded model, which has no baseline
             ``start``.
-        config: whose data and metrics to use; None for the model's own: the config of the run, or
-            the one that the package was trained with.
+        config: the config whose data and metrics are used; None for the config of the run, or the
+            one that the package was trained with.
         data: another config, whose data are used instead, or frames; see :func:`zoo.evaluate`.
         options: dotted key -> value, applied to the config.
         device: where the model runs; None for a GPU if available.

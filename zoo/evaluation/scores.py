@@ -12,13 +12,13 @@ VALUE_FORMATS = {"": "{:.4f}", "px": "{:.2f} px"}  # by unit
 class Scores(list[dict[str, Any]]):
     """The rows of a ``metrics.json``, which show themselves as a table.
 
-    Each has a ``protocol``, a ``value`` and its ``unit``. Those of a model also have an
-    ``interval`` and ``baselines``, and those of predicted keypoints a ``definition``. Those of an
+    Each row has a ``protocol``, a ``value`` and its ``unit``. Rows for a model also have an
+    ``interval`` and ``baselines``, and rows for predicted keypoints a ``definition``. Rows for an
     animation have ``baselines``, a ``definition`` and the ``judge``.
     """
 
     def format(self, width: int | None = None) -> str:
-        """Return the table and its notes; a model's is continued below beyond this width."""
+        """Return the table and its notes; a model's table wraps if it is wider than ``width``."""
         if not self:
             return "no scores"
         if "interval" in self[0] and "baselines" in self[0]:

@@ -39,11 +39,10 @@ PART_METHODS = {"detector": "predict", "renderer": "reconstruct"}  # part -> its
 LANDMARK_FIELDS = ("xy", "cov", "affine", "score")  # what an exported detector may return
 METADATA_KEY = "keypoint-zoo.json"  # the description inside the file
 CHECK_BATCH_SIZES = (1, 3)
-TRACE_BATCH_SIZE = 2  # not among those that are checked, so that a hard-coded batch size is found
+TRACE_BATCH_SIZE = 2  # not in CHECK_BATCH_SIZES, so that a hard-coded batch size is detected
 # Landmarks: 1/2000 of the image's side, far below what the papers' metrics resolve. Images: 2.5 of
-# 255 grey levels, since on a busy background such a small shift changes a pixel that much.
-# Measured differences are at least 30 times smaller; those of wrong exports are as large as the
-# values.
+# 255 grey levels, which such a shift causes on a textured background. Correct exports differ at
+# least 30 times less; wrong exports differ by as much as the values themselves.
 TOLERANCE = {"detector": 1e-3, "renderer": 1e-2}
 
 
@@ -112,8 +111,9 @@ def export(
     animals and its tracker. If it therefore takes crops, a line on stderr says so.
 
     Args:
-        model: a :class:`zoo.Model` or a plain pipeline, which is not changed; or a reference.
-        out: the file, ``.onnx`` or ``.pt2``; an earlier export is replaced if this one passes.
+        model: a :class:`zoo.Model`, a plain pipeline, or a reference. The model is not modified.
+        out: the file, ``.onnx`` or ``.pt2``. An earlier export is replaced only if the new file
+            passes the comparison.
         format: ``onnx`` or ``torch_export``.
         part: ``detector``: images -> xy, and cov, affine and score if the landmarks have them,
             and the pipeline's ``exported_extras``, such as a student's mask and presence;
@@ -210,7 +210,7 @@ def _check_exportable(model: nn.Module, part: str) -> None:
 def _wrap_for_export(
     model: nn.Module, part: str, test_images: Tensor
 ) -> tuple[Detector | Renderer, dict[str, Any]]:
-    """Return a copy of the model that maps tensors to tensors, and the facts that it states."""
+    """Return a tensor-to-tensor copy of the model, and the metadata from ``prepare_export``."""
     pipeline: Any = copy.deepcopy(model).float().cpu().requires_grad_(False)
     # Only the pipeline's own predict can be traced: Model.predict checks the values of its input.
     if isinstance(pipeline, Model):
@@ -314,7 +314,7 @@ def _first_line(error: Exception) -> str:
 
 
 def _get_backend(format: str, out: Path) -> tuple[Callable[..., None], Callable[..., Any]]:
-    """Return the functions that write and read a format, once it is known that ``out`` takes it."""
+    """Check ``out`` and the dependencies, and return the format's write and read functions."""
     backends: dict[str, Any] = {
         "onnx": (".onnx", _write_onnx, _read_onnx),
         "torch_export": (".pt2", _write_torch_export, lambda f: torch.export.load(f).module()),
@@ -355,7 +355,7 @@ def _write_torch_export(
 
 
 def _write_onnx(net: Detector | Renderer, example: Batch, file: Path, description: str) -> None:
-    import_onnxruntime()  # before the exporter's libraries can
+    import_onnxruntime()  # before the exporter's libraries import it
     program, dynamic_shapes = _export_program(net, example)
     onnx_program = torch.onnx.export(
         program,

@@ -29,13 +29,14 @@ def list_entries(
     """Return the entries that match all filters, by name (2 before 10); uses no network.
 
     Args:
-        pattern: the names to list. This and the next five are globs, or lists of globs of which one
-            must match; case is ignored. A word that names no entry finds those of that dataset,
-            task or author, such as ``bbc``, ``forecast`` or ``jakab``, and the bundled models that
-            stand in for them.
+        pattern: the names to list. ``pattern`` and the next five arguments are globs, or lists of
+            globs of which one must match; case is ignored. A word that is no entry's name matches
+            the entries of that dataset, task or author, such as ``bbc``, ``forecast`` or ``jakab``,
+            and the bundled models that stand in for them.
         exclude: the names to leave out.
         task, dataset, license, architecture: filters on these attributes.
-        namespace: as for ``zoo.load``. Its weights are listed once they are in the Hub's cache.
+        namespace: as for ``zoo.load``. The namespace's weights are listed once they are in the
+            Hub's cache.
         method: a glob of the method, such as ``fomm``, or a list of them.
         subject: ``faces``, ``people``, ``animals``, ``rodents`` and so on, or a list of which one
             must match. Such a word also serves as a ``pattern``, unless an entry has that name.

@@ -55,13 +55,13 @@ class Model(nn.Module):
     :class:`registry.protocols.FindsSubject`.
 
     Attributes:
-        entry: its row of the index; derived from the package or run if it has none.
+        entry: the model's row of the index; derived from the package or run if it has no row.
         keypoints: ``count``, ``names``, ``edges``, ``flip_pairs``, ``groups`` and ``semantics``.
         preprocess: resizes images for it; None if its config states no image size.
         package: the package that it was loaded from, without the weights' bytes; None for a run or
             a config.
         run_config: the resolved config of the run that it was loaded from, with its overrides.
-        overrides: those that it was loaded with, if any.
+        overrides: the overrides that the model was loaded with, if any.
         cache_dir: the Hub cache that has the backbones of its package; None for the default one.
         ood_detector: statistics of the training images, with which ``predict`` recognises
             out-of-distribution input; None if they are unknown. Set it to None to skip that check.
@@ -219,10 +219,11 @@ class Model(nn.Module):
             repo_id: ``owner/name``, or a name in your own account; created if missing.
             license: of the weights, such as ``apache-2.0``. By default it is that of the model's
                 package, or else ``unknown``.
-            private: False creates a public repository, and is needed to publish in one that exists.
-            token: instead of the stored one.
-            commit_message: its first line.
-            revision: the branch, instead of main.
+            private: False creates a public repository, and is required to publish in an existing
+                public one.
+            token: the Hub token to use instead of the stored one.
+            commit_message: the first line of the commit message.
+            revision: the branch to publish to, instead of main.
             **options: as for :func:`zoo.push`, such as ``tag``, ``create_pr`` and ``notes``.
 
         Raises:
@@ -237,7 +238,7 @@ class Model(nn.Module):
 
     @property
     def crop_scale(self) -> float | None:
-        """Side of its training crops in lengths of their subject; None if it saw whole frames."""
+        """The training crop size relative to the subject's length; None for whole frames."""
         return None if self.ood_detector is None else self.ood_detector.room
 
     @property

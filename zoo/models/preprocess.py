@@ -64,23 +64,24 @@ class PreprocessedImages:
 
 @dataclass(frozen=True, slots=True)
 class Preprocess:
-    """How images of any size become the input of a model: as its training frames were made.
+    """Converts images of any size to a model's input, in the same way as its training frames.
 
     Attributes:
         image_size: side of the model's images, or their (height, width).
         fit: "stretch", "pad" or "crop" to that shape.
         crop: (left, top, width, height) in pixels, which is cut out first.
-        device, dtype: those of the model when it was loaded; change them with
+        device, dtype: the model's device and dtype when it was loaded; change them with
             ``dataclasses.replace``.
         frame_size: (width, height) of the frames that the crop was chosen for, if known. A line on
             stderr names any other size.
         padding: "black", or "edge" to repeat the outermost pixels, as a prepared set does.
         square: pad or crop to a square, which is then stretched, as a prepared set does.
-        background: (R, G, B) behind transparent pixels, or "stored" for the colours that a file
-            holds there. If it is unknown, predictions take the stored colours, and drawings white.
+        background: (R, G, B) behind transparent pixels, or "stored" for the colours that the file
+            stores in them. If unknown, prediction uses the stored colours, and rendering uses
+            white.
         finder: the config of the subject finder that cropped the training frames; None leaves the
             choice to ``detectors/auto``.
-        crop_size: side in pixels at which the training crops were stored, if known. Those of a
+        crop_size: side in pixels at which the training crops were stored, if known. Crops for
             prediction get this size too, before they are resized to ``image_size``.
         subject: what the training crops showed, if known: the detector's ``classes``, and the
             user's ``choice`` by number or place. Cropping prefers such a subject, or else warns.
@@ -129,7 +130,7 @@ class Preprocess:
         return cv2.BORDER_REPLICATE if self.padding == "edge" else cv2.BORDER_CONSTANT
 
     def choose_finder(self, finder: Any, subject: object) -> Any:
-        """Return the user's finder, or else the model's unless that cannot follow a ``subject``."""
+        """Return ``finder`` if given; else the model's, or one that can select ``subject``."""
         if finder or subject is None or self.finder not in (None, {"type": "detectors/motion"}):
             return finder or self.finder
         return {"type": "detectors/tracked"} if names_class(subject) else None

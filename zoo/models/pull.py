@@ -56,9 +56,9 @@ def pull(
 
     Args:
         ref: as for ``zoo.load``.
-        dest: copy it there, atomically; an existing package is replaced.
-        install: the name of the entry whose weights it becomes on this machine. See
-            :func:`install_package`.
+        dest: a folder to copy the package to, atomically; an existing package is replaced.
+        install: the name of an entry; the package is installed as that entry's weights on this
+            machine. See :func:`install_package`.
         **access: as for ``zoo.load``.
 
     Raises:

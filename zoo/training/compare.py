@@ -41,7 +41,7 @@ TABLES = FileKind(
 
 @dataclass(frozen=True)
 class CompareResult:
-    """A finished comparison, which shows itself as a table and stands for its folder.
+    """A finished comparison. It displays as a table, and can be used as the path of its folder.
 
     Attributes:
         out: has compare.html, compare.md, compare.json and a folder for each run.
@@ -64,7 +64,7 @@ class CompareResult:
 
     @property
     def work_dirs(self) -> dict[str, Path]:
-        """The folder of each finished run by its name, which serves as a model."""
+        """The folder of each finished run, by name; each folder can be loaded as a model."""
         return {run["name"]: self.out / run["folder"] for run in self.runs if "failed" not in run}
 
     def to_dict(self) -> dict[str, Any]:
@@ -73,7 +73,7 @@ class CompareResult:
         return {name: getattr(self, name) for name in names}
 
     def format(self, width: int | None = None) -> str:
-        """Return the tables and their notes; beyond this width, a table is continued below."""
+        """Return the tables and their notes; a table wraps if it is wider than ``width``."""
         if self.table:
             lines = summarize_paper_table(self.table, self.runs, width)
         else:
@@ -131,18 +131,19 @@ def compare(
             scores beside the published ones.
         rehearse: try a ``table`` with short runs on generated figures, in ``out/rehearsal``.
         labels: a file with keypoints in some frames of ``data``, on which all runs are scored. The
-            last 30 % of the labelled clips are the test set, with all others of their individuals,
-            and no run learns from them. Of a single labelled clip, it is the second half.
+            test set is the last 30 % of the labelled clips, plus all other clips of the same
+            individuals, and no run trains on it. With a single labelled clip, the test set is its
+            second half.
         groups: a CSV file with the columns ``clip`` and ``individual``. Without it, the individuals
             are guessed from names such as ``ann_1`` and ``ann_2``.
-        poses: a file or folder of poses, for the configs that learn from them; by default
-            ``labels``. Those of the test set are left out.
+        poses: a file or folder of poses, for the configs that learn from poses; by default
+            ``labels``. The poses of the test set are left out.
         ablate: also train each config without these parts, if it has them: ``background``,
             ``mask``, ``skeleton``, ``appearance`` and ``flow``. True stands for all.
         switches: dotted key -> values; also train each config with each of these changes alone.
         grid: dotted key -> the values to compare; or texts such as ``train.lr=1e-3,3e-4``.
         options: dotted key -> its value in all runs.
-        seeds: the number of runs of each combination. They count up from 0, or from a given
+        seeds: the number of runs of each combination. The seeds count up from 0, or from a given
             ``train.seed``.
         minutes: training time of each run, without start-up and scoring; by default 10. The configs
             in ``train.init`` share it, in proportion to their configured lengths.

@@ -37,7 +37,7 @@ from zoo.training.rehearsal import (
 
 @dataclass(frozen=True)
 class TrainResult:
-    """A finished run. It stands for its folder wherever a model or a path is expected.
+    """A finished run. It can be used in place of its folder, as a model or as a path.
 
     In a distributed run, only the first process has scores and texts.
 

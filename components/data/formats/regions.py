@@ -196,7 +196,7 @@ def read_regions(path: PathLike) -> Regions:
 
     Raises:
         FileNotFoundError: the file does not exist.
-        ValueError: it is no such file; the message names the region and the key.
+        ValueError: the file is not a valid regions file; the message names the region and the key.
     """
     if not Path(path).is_file():
         raise FileNotFoundError(

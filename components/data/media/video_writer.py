@@ -45,14 +45,14 @@ def write_video(
         path: .mp4 or another container of H.264.
         frames: (H, W, 3), of one size.
         fps: frames per second.
-        sound: a video whose audio tracks are taken over as AAC, if it has any. What is heard with
-            its first frame is heard with the first of `frames`.
+        sound: a video whose audio tracks, if any, are copied as AAC. The audio is aligned so that
+            the first frame of that video coincides with the first of `frames`.
         pixel_aspect_ratio: width / height at which players show a pixel.
         times: the seconds at which the frames are shown, one each, if their rate varies.
         quantizer: x264's ``qp`` for all frames, from 0 (lossless) to 51. With None, the encoder
             chooses one for each frame, which takes longer.
         synthetic: say in the file's comment that a model drew the frames.
-        note: the comment otherwise.
+        note: the file's comment if ``synthetic`` is False.
         transparent: write frames (H, W, 4) RGBA instead, at their full size, as VP9 in a .webm
             file or as ProRes 4444 in a .mov file.
 

@@ -1,4 +1,4 @@
-"""Trace a person back to where they entered a clip, and were too cut off to be recognized."""
+"""Extend a person's track back to the frames in which they enter, too truncated to detect."""
 
 from dataclasses import replace
 
@@ -10,18 +10,18 @@ from components.ops.image.rescale import resize
 from registry.contract import Landmarks
 from zoo.tracking.people.anatomy import HEAD_CENTER, HEAD_TOP, HIPS, NECK, SHOULDERS
 
-MATCHED_FRAMES = 2  # before the first pose
+MATCHED_FRAMES = 2  # frames before the first pose that are matched by their pixels
 MAX_STEP = 0.12  # of the picture's width, from one frame to the next
-MIN_INSIDE = 0.1  # of the person, who must still be in the frame before
-MAX_MISMATCH = 0.7  # of the difference that remains if the person is taken to stand still
+MIN_INSIDE = 0.1  # fraction of the person's mask that must be inside the earlier frames
+MAX_MISMATCH = 0.7  # maximum error of the best shift, relative to the error of no shift
 TRUNK_JOINTS = [NECK, HEAD_TOP, HEAD_CENTER, *SHOULDERS, *HIPS]
 
 
 def trace_entrance(frames: Tensor, pose: Landmarks, mask: Tensor) -> list[Landmarks]:
-    """Return a pose for each of the frames but the last, or none if the person has not slid in.
+    """Return a pose for each frame but the last; none unless the person has entered sideways.
 
-    They are the given pose, moved sideways at the speed of its pixels. Only the trunk's joints in
-    the frames that were matched keep their confidence.
+    Each is ``pose``, shifted horizontally at the speed of the masked pixels. Only the trunk's
+    joints in the last ``MATCHED_FRAMES`` of these frames keep their confidence.
 
     Args:
         frames: (T, 3, H, W).
@@ -42,14 +42,14 @@ def trace_entrance(frames: Tensor, pose: Landmarks, mask: Tensor) -> list[Landma
 
 
 def _measure_step(frames: Tensor, mask: Tensor) -> float | None:
-    """Return how far the masked pixels of the last frame move in each, in a picture 2 wide."""
+    """Return the masked pixels' horizontal shift per frame in normalized coordinates, or None."""
     *earlier, last = resize(frames.float(), mask.shape[-2:])
     width = mask.shape[-1]
     reach, errors = max(round(MAX_STEP * width), 1), {}
     for step in range(-reach, reach + 1):
         total, area = mask.new_zeros(()), mask.new_zeros(())
         for age, frame in enumerate(reversed(earlier), 1):
-            # A negative padding cuts, so this shifts them to the left, and fills with zeros.
+            # Negative padding crops, so this shifts both to the left, and fills with zeros.
             moved, weights = (F.pad(each, (-age * step, age * step)) for each in (last, mask[0]))
             total, area = total + (weights * (moved - frame).abs()).sum(), area + weights.sum()
         if area > MIN_INSIDE * mask.sum():

@@ -44,20 +44,21 @@ def push(
     Args:
         source: a model, a finished run, or the folder of a package.
         repo_id: ``owner/name``, or a name in your own account; created if missing.
-        private: False creates a public repository, and is needed to publish in one that exists,
-            also for a pull request. Publishing never changes the visibility of a repository.
-        branch: instead of main; created from main if missing.
+        private: False creates a public repository, and is required to publish in an existing public
+            one, even as a pull request. Publishing never changes the visibility of a repository.
+        branch: the branch to publish to, instead of main; created from main if missing.
         tag: tag for the commit; must not exist yet.
         create_pr: open a pull request instead.
         message: first line of the commit message.
         replace: False publishes only to a repository that is empty or has the same weights.
         dry_run: only return what would be sent; the whole package, if the Hub cannot be reached.
-        token: instead of the stored one.
-        announce: called with one line, visibility and URL, before anything is sent; and with
-            further lines if the Hub cannot be reached, or if its card was edited.
+        token: the Hub token to use instead of the stored one.
+        announce: a callback that gets a line with the visibility and the URL before anything is
+            sent, and further lines if the Hub cannot be reached or the card was edited on the Hub.
         **save_options: for a model or a run, ``license``, ``notes``, ``dtype`` and the other
-            arguments of :func:`zoo.save`. Without a ``license``, a model keeps that of its package;
-            otherwise it has the share-alike or non-commercial one that it inherits, or ``unknown``.
+            arguments of :func:`zoo.save`. Without a ``license``, a model keeps its package's
+            licence. A model without one gets any share-alike or non-commercial licence that it
+            inherits, or else ``unknown``.
 
     Raises:
         PublishRefusedError: the package cannot be published, the repository has the other

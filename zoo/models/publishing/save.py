@@ -74,8 +74,9 @@ def save(
         license: the Hub's name of the weights' licence: ``apache-2.0``, ``cc-by-nc-4.0``,
             ``other``. It must keep any share-alike or non-commercial terms of the weights that the
             model began from.
-        license_text: its text; required for ``other``.
-        cfg: the resolved training config that the model was built from; a loaded one knows it.
+        license_text: the text of the licence; required for ``other``.
+        cfg: the resolved training config that the model was built from; not needed for a loaded
+            model.
         evaluation: results, rows of evaluation.json; ``[]`` leaves out a loaded model's.
         training: facts about the run: dataset, steps, seed, hardware ... Pretrained backbones and
             their licences are added as ``pretrained``.
@@ -85,15 +86,16 @@ def save(
             them. The golden outputs are those of the rounded model. A referenced backbone is not
             rounded.
         embed_backbone: copy all weights into the package, so that loading downloads nothing. By
-            default, a pretrained backbone that still equals its file in the Hub cache is referred
-            to by repository, commit and sha256. A model from :func:`load` without ``cfg`` refers
-            only to what its package did.
+            default, a pretrained backbone that still equals its file in the Hub cache is referenced
+            by repository, commit and sha256. Without ``cfg``, a model from :func:`load` references
+            only the backbones that its package referenced.
         images: file name -> PNG, shown on the card.
         notes: text for the notes of the card.
         repo_id: where it will be published: the card then says how to load it from there.
         overwrite: replace an existing package.
-        framing: how its training frames were made, as ``job.framing`` has it. By default, a loaded
-            model that keeps its config keeps its record; otherwise ``cfg`` decides.
+        framing: how the training frames were cropped and resized, as in ``job.framing``. By
+            default, a loaded model with an unchanged config keeps its framing; otherwise ``cfg``
+            determines it.
 
     Raises:
         PublishRefusedError: there is no licence or it drops such terms, the weights are not

@@ -92,7 +92,7 @@ def distill(
         options: config overrides, as a mapping or as ``KEY=VALUE`` strings. With ``data.fit`` and
             ``data.test``, student and teacher are scored side by side.
         device: cpu, cuda, cuda:N or mps. Default: cuda if available, else cpu.
-        subject: which one of a recording to crop, as for :func:`zoo.prepare`.
+        subject: the subject of the recording to crop, as for :func:`zoo.prepare`.
 
     Returns:
         The finished job, with its ``work_dir``, the ``rows`` of its scores and its ``summary``.

@@ -92,19 +92,20 @@ def fit(
         labels: a keypoint file from ``keypoint-zoo annotate``, DeepLabCut, SLEAP or in COCO
             format. Default: ``points.csv`` in ``data``, or else the labels stored in the dataset.
         init: a model from ``fit`` to continue from, as for ``zoo.load``. Its outputs are kept for
-            keypoints of the same name. The tests start from it too, and hold out only labels that
-            it has not learned.
+            keypoints of the same name. The tests also start from ``init``, and hold out only labels
+            that ``init`` was not trained on.
         options: overrides, as a mapping or as ``KEY=VALUE`` strings. The recipe's variables and
             parts (``model.prior``) are set by their keys, and the config NAME of a part by
             ``origins.NAME.KEY``. Other keys (``train.lr``) mean the network on the pixels, but
             ``train.iterations`` scales all trainings, and ``train.seed`` and ``train.amp`` apply to
             all.
         device: cpu, cuda, cuda:N or mps. Default: cuda if available, else cpu.
-        config: name or path of the recipe. Default: by the data, as above. ``init`` and ``plan``
-            keep their kind, and an option that only the other recipe has is refused.
-        minutes: the time that all calls for ``out`` may take together, on this device. A larger
-            number continues a finished run. Default: a number of steps that follows from the
-            labels and the kind of device.
+        config: name or path of the recipe. Default: chosen by the data, as above. With ``init`` or
+            ``plan``, their kind of recipe is kept. An option that only the other recipe has is
+            refused.
+        minutes: the total time budget of all calls with this ``out``, on this device. A larger
+            number continues a finished run. Default: a number of steps that follows from the labels
+            and the kind of device.
         plan: the ``plan.json`` of another run, whose steps are repeated.
 
     Returns:

@@ -28,7 +28,8 @@ from zoo.tracking.inference.predict import make_predictor
 
 WARM_UP_SIZE = (640, 480)
 NUM_CROWDED_FRAMES = 5
-NUM_WARM_UP_CALLS = 2  # ONNX Runtime plans its memory in the first, and allocates it in the second
+# ONNX Runtime plans its memory in the first call, and allocates it in the second.
+NUM_WARM_UP_CALLS = 2
 
 
 class Poses(NamedTuple):
@@ -49,31 +50,32 @@ class LivePredictor:
 
     Call it with each frame of a camera. The points are those that :func:`zoo.predict` finds without
     decoding over time: earlier frames only decide which animals are reported, and in which rows.
-    Each keeps its row, also if others come into view. Use one object per camera, from one thread.
+    Each animal keeps its row, even if others come into view. Use one object per camera, from one
+    thread.
 
     The constructor does all slow work, so that the first frame takes as long as any other. On a
     CPU, light U-Nets and students run in ONNX Runtime. A student that has
     lost its subject searches the whole frame now and then, which takes some tens of times as long.
 
     Args:
-        model: from ``zoo.load``, or a reference as it takes them.
-        example: a frame of this camera that shows an animal. A model with a detector needs it if
-            the animals have another size in pixels than in training.
-            If it scores less than the model expects, a line on stderr says so.
+        model: a model from ``zoo.load``, or any reference that ``zoo.load`` accepts.
+        example: a frame from this camera that shows an animal. A model with a detector needs an
+            example if the animals' size in pixels differs from that in training. If the example
+            scores lower than the model expects, a line on stderr says so.
         bgr: whether the frames and the example have their colours in OpenCV's order.
         min_score, device, num_individuals: as for :func:`zoo.predict`.
 
     Attributes:
         names: the K landmark names.
-        presence: for a student, the probability that the last frame has shown its subject; 0 if
-            it has not seen that. None for other models, and before the first frame.
-        zoom: how many times as large as in training the detector expects the animals; 1 unless
-            ``example`` showed otherwise. It may be set.
+        presence: for a student, the probability that the last frame shows the subject; 0 if the
+            subject was not detected. None for other models, and before the first frame.
+        zoom: the size at which the detector expects the animals, relative to training; 1 unless
+            ``example`` showed otherwise. The attribute is writable.
 
     Raises:
         ZooError, ConfigError: the model does not exist, does not take images or these options,
             or has a tracker that only takes whole recordings.
-        ValueError: ``example`` is no frame.
+        ValueError: ``example`` is not a valid frame.
 
     Example:
         ``live = zoo.LivePredictor("named-rodent-v2", bgr=True)``; then, for each frame of a
@@ -82,7 +84,7 @@ class LivePredictor:
     """
 
     presence: float | None = None
-    _seen: tuple[Estimates, tuple[int, int]] | None = None  # and the size of that frame
+    _seen: tuple[Estimates, tuple[int, int]] | None = None  # the last frame's estimates and size
 
     @public_function
     def __init__(
@@ -134,10 +136,10 @@ class LivePredictor:
         self.reset()
 
     def read_mask(self) -> NDArray[np.bool_]:
-        """Return a student's mask (H, W) of the last frame; it is empty without the subject.
+        """Return a student's mask (H, W) of the last frame; empty if the subject is absent.
 
         Raises:
-            ValueError: the model is no student, or has had no frame.
+            ValueError: the model is not a student, or has not been given a frame yet.
         """
         if self._seen is None or not self._follows_mask:
             raise ValueError("only a student gives masks here, once it has been given a frame.")
@@ -148,7 +150,7 @@ class LivePredictor:
         return draw_mask(Mask(mask.to_pixels(), mask.window), (0, 0, *size), size)
 
     def reset(self) -> None:
-        """Forget which animal has which row, and where it was, as before a new trial."""
+        """Reset the tracking state (rows and last positions), for example before a new trial."""
         self._chain = self._chain.start_online()
         self._seen = self.presence = None
         self._track = self._tracking.start()
@@ -193,7 +195,7 @@ class LivePredictor:
         return Poses(points[..., :2], points[..., 2])
 
     def _mention_others(self, detections: Detections) -> None:
-        """Say once if a few frames in a row show more animals than have a row."""
+        """Warn once if several consecutive frames show more animals than ``num_individuals``."""
         limit = self._chain.detection.num_individuals
         high = self._chain.pose.model.predict_thresholds.high_instance_score
         if limit is None or self._num_crowded >= NUM_CROWDED_FRAMES:
@@ -213,7 +215,7 @@ class LivePredictor:
         return Frame(image)
 
     def _check_example(self, example: Frame) -> None:
-        """Say if the example scores too low, and correct its zoom if its colours are the cause."""
+        """Warn if the example scores too low; correct the zoom if red and blue are swapped."""
         detection, pose = self._chain.detection, self._chain.pose
         if not isinstance(detection, TopDown):
             return
@@ -235,7 +237,7 @@ class LivePredictor:
 
 
 def _check_frame(frame: Any) -> Array:
-    """Return a frame as contiguous (H, W, 3) or (H, W) uint8; raise ValueError if it is none."""
+    """Return a frame as contiguous (H, W, 3) or (H, W) uint8; raise ValueError if invalid."""
     expected = "a frame must be a NumPy array of uint8, (H, W, 3) RGB or (H, W) gray"
     if not isinstance(frame, np.ndarray):
         if frame is None:

@@ -1,4 +1,4 @@
-"""Give tracks their masks: those of the subject finder, or else those that the model draws."""
+"""Attach masks to tracks: the subject finder's masks, or else the model's."""
 
 from collections import defaultdict
 from collections.abc import Iterator
@@ -29,7 +29,8 @@ from zoo.tracking.results.masks import ABSENT, WHITE, Masks, MaskSpool
 from zoo.tracking.results.source_frames import iter_images, list_predicted
 from zoo.tracking.results.tracks import Tracks
 
-SUBJECT_CROP_SCALE = 1.6  # in extents of a pose, so that a trunk below the lowest joint fits in
+# Crop size over pose extent; leaves room for a trunk below the lowest joint.
+SUBJECT_CROP_SCALE = 1.6
 
 View = tuple[tuple[int, int], Array, Box]  # frame and individual, the model's image, its window
 
@@ -73,7 +74,7 @@ def with_masks(
 
 
 def read_stored_masks(recording: Recording) -> Masks | None:
-    """Copy the finder's masks out of a recording's clips, which they outlive; None without."""
+    """Copy the finder's masks from a recording's clips, which may be deleted later; or None."""
     if not isinstance(recording, PreparedRecording) or not _has_stored_masks(recording):
         return None
     store = recording.store
@@ -108,7 +109,7 @@ def _draws_masks(model: Model, recording: Recording) -> bool:
 
 
 def _iter_crops(crops: Array) -> Iterator[tuple[tuple[int, int], int, int]]:
-    """Yield frame and individual, clip, and index in the clip of each of `locate_crops`."""
+    """Yield (frame, individual), clip and index in the clip for each crop of `locate_crops`."""
     for frame, individuals in enumerate(crops):
         for individual, (clip, t) in enumerate(individuals.tolist()):
             if clip >= 0:
@@ -135,7 +136,7 @@ def _iter_views(model: Model, recording: Recording, tracks: Tracks) -> Iterator[
 
 
 def _iter_cropped_views(recording: PreparedRecording) -> Iterator[View]:
-    """Yield the crops clip by clip, since those that are not stored are cut in one pass each."""
+    """Yield the crops clip by clip, since a clip without stored crops is cropped in one pass."""
     store = recording.store
     places: dict[int, dict[int, tuple[int, int]]] = defaultdict(dict)  # by clip and index there
     for place, clip, t in _iter_crops(recording.locate_crops()):
@@ -147,9 +148,9 @@ def _iter_cropped_views(recording: PreparedRecording) -> Iterator[View]:
 
 @torch.no_grad()
 def _draw_masks(model: Model, recording: Recording, tracks: Tracks, batch_size: int) -> Masks:
-    """Let the model draw each frame in its own pose, and keep the mask."""
+    """Reconstruct each frame with the model, and return the masks of the reconstructions."""
     assert tracks.sizes is not None
-    # The views are crops, which a model of whole pictures leaves to its inner pipeline.
+    # The views are crops, so a whole-image model's inner ``image_pipeline`` renders them.
     drawer = getattr(model, "image_pipeline", model) if finds_subject(model) else model
     rendering = Rendering(drawer)
     spool = MaskSpool()

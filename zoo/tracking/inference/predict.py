@@ -41,7 +41,7 @@ def predict(
     subject: SubjectLike | None = None,
     masks: bool = False,
 ) -> Tracks:
-    """Find the landmarks of images or of a video, in their pixels. No result is written to disk.
+    """Find the landmarks of images or of a video, in pixel coordinates; no result is saved.
 
     Frames are streamed, so only the points stay in memory. Of a damaged video, the readable frames
     are used, with a warning. A model from ``fit`` finds and tracks its animals with its detector,
@@ -49,42 +49,47 @@ def predict(
     recording needs labels. Longer recordings run in a lower precision; see ``zoo.use_precision``.
 
     Args:
-        model: from ``zoo.load``, or a reference as it takes them.
+        model: a model from ``zoo.load``, or any reference that ``zoo.load`` accepts.
         source: the path of a video, an image, a folder of images, or a set made by
             ``keypoint-zoo prepare``; or one image, a stack or a list of images, which are treated
             like the files of a folder. An image is a path, a PIL image, a NumPy array (H, W, 3) or
             a tensor (3, H, W), in RGB or gray, of integers or of floats in [0, 1]. For several
             recordings, use :func:`predict_recordings`.
-        crop: whether a subject finder first crops the frames; points are still in their pixels.
-            By default it does if the model has learned from such crops, and has no detector.
+        crop: whether a subject finder first crops the frames; the points are still in pixels of the
+            whole frames. By default, frames are cropped if the model was trained on such crops and
+            has no detector.
         fps: frame rate of a source without timestamps, such as a folder or a raw stream. A
-            recording's own timestamps take precedence. Images are decoded over time only with it.
+            recording's own timestamps take precedence. Images are decoded over time only with
+            ``fps``.
         min_score: points with a lower confidence become NaN.
         smooth: length in frames of a running median. A folder is smoothed only with ``fps``.
         device: ``cpu``, ``cuda``, ``cuda:N`` or ``mps``. By default a loaded model runs where it
             is, and a reference on CUDA if available. A loaded model is copied, never moved.
         batch_size: frames per forward pass.
-        num_individuals: the most animals that a frame shows, for a model with a detector. Tracks
-            are better with it. By default one, if the model has only seen single animals.
+        num_individuals: the maximum number of animals in a frame, for a model with a detector.
+            Giving it improves the tracks. By default 1, if the model was trained only on single
+            animals.
         identities: a label file that names the individuals in some frames. The tracks then follow
             these labels, bear their names, and are sorted by them. By default, ``num_individuals``
             is then the number of names.
-        regions: a file that lists regions of the frame, such as arenas, each with the most animals
-            that it holds. Tracks stay in their region and bear its name; the rest is ignored. Its
-            zones change no track, and serve :meth:`zoo.Tracks.measure_zones`.
-        frames: predict only these, such as ``slice(300, 900, 5)`` for every fifth frame from 300
-            up to, but without, 900. Frame ``t`` is still at ``xy[t]``; the others are NaN.
-        fill_gaps: interpolate a point that is missing for at most so many predicted frames, as
-            :meth:`zoo.Tracks.fill_gaps` does. A folder is filled only with ``fps``.
-        flow_interval: in a video, the model sees at least every so many frames, from 1 to 64.
-            Optical flow carries the points through the others; where it cannot, the model sees
-            them too. That saves time if the model has a backbone. By default, the model's own.
+        regions: a file that lists regions of the frame, such as arenas, each with its maximum
+            number of animals. Tracks stay in their region and bear its name; the rest of the frame
+            is ignored. Zones in the file do not affect tracking, and serve
+            :meth:`zoo.Tracks.measure_zones`.
+        frames: predict only these frames, such as ``slice(300, 900, 5)`` for every fifth frame from
+            300 up to, but excluding, 900. Frame ``t`` is still at ``xy[t]``; the others are NaN.
+        fill_gaps: the longest gap of a point, in predicted frames, that is interpolated as in
+            :meth:`zoo.Tracks.fill_gaps`. A folder is filled only with ``fps``.
+        flow_interval: the maximum interval between the frames of a video on which the model runs,
+            from 1 to 64. Optical flow propagates the points through the other frames; where it
+            fails, the model runs on those too. That saves time if the model has a backbone. By
+            default, the model's own interval is used.
         finder: the name or the config of the subject finder for ``crop``, which it implies. By
             default it is the one that cropped the model's training frames.
-        subject: which one to crop, as for :func:`zoo.prepare`; it implies ``crop``.
-        masks: insist on ``Tracks.masks``. Crops and prepared sets bring the subject finder's masks
-            anyway, and a student its own. Where these are missing or rough, a factorized model
-            then draws them.
+        subject: the subject to crop, as for :func:`zoo.prepare`; it implies ``crop``.
+        masks: require ``Tracks.masks``. Even without this option, crops and prepared sets bring the
+            subject finder's masks, and a student gives its own. With it, a factorized model draws
+            the masks where those are missing or rough.
 
     Returns:
         :class:`zoo.Tracks` of T frames, N individuals (1 unless several were

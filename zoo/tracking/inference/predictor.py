@@ -1,4 +1,4 @@
-"""Set up the chain for a model and a recording, and run it from the frames to ``Tracks``."""
+"""Build the inference chain for a model and a recording, and run it to get ``Tracks``."""
 
 import hashlib
 import math
@@ -101,20 +101,20 @@ MIN_FLOW_FPS = 10  # below it, a hand moves further between two frames than the 
 
 @dataclass(frozen=True, slots=True)
 class Prediction:
-    """The tracks of one recording, and what was noticed while finding them."""
+    """The tracks of one recording, with their diagnostics."""
 
     tracks: Tracks
     smoothing_distance: float | None  # mean, in pixels; None if the tracks were not smoothed
     ood_remarks: list[str]  # per frame that was checked: why it is out of distribution, or ""
     needs_labels: bool  # the mean score is below the model's `min_mean_score`
     is_proofread: bool = False  # the tracks follow the identities of an earlier, proofread result
-    precision: str = EXACT  # the lowest in which a network has computed
-    networks: tuple[NetworkPrecision, ...] = ()  # the precision of each, with its reason
+    precision: str = EXACT  # the lowest precision that any network used
+    networks: tuple[NetworkPrecision, ...] = ()  # each network's precision, with its reason
     problems: tuple[str, ...] = ()  # a few words on each reason to distrust the points
 
 
 class _Tracked(NamedTuple):
-    """The individuals of one clip, and how they follow the identities that a person has given."""
+    """The tracked individuals of one clip, and how the tracks match the user's identity labels."""
 
     points: Array  # (length, N, K, 3)
     switches: list[PossibleIdSwitch]
@@ -129,7 +129,7 @@ class Predictor:
 
     Args:
         model: a loaded model; it runs on the device that it is on.
-        name: that of the model, for messages.
+        name: the model's name, for messages.
         batch_size, crop, fps, min_score, smooth, num_individuals, identities, regions, frames,
             fill_gaps, flow_interval, finder, subject: as for :func:`zoo.predict`.
         amp: whether to autocast to bfloat16.
@@ -137,8 +137,9 @@ class Predictor:
     Attributes:
         top_down: the stage that detects and crops; None if the model has no detector.
         noun: what messages call the model's subjects.
-        cropping: the subject finder that locates its crops; None if it needs none.
-        regions, part: to which :meth:`restrict` limits a recording before :meth:`run`.
+        cropping: the subject finder that crops the frames for the model; None if none is needed.
+        regions, part: the regions and the frame range that :meth:`restrict` applies to a recording
+            before :meth:`run`.
 
     Raises:
         ConfigError: the model does not find landmarks in images, or ``num_individuals`` is not
@@ -298,16 +299,17 @@ class Predictor:
 
         Args:
             num_frames: the length of the whole recording, so that a resumed run computes the same
-                points. A long or unknown one (None) runs on a faster copy of the model.
+                points. If the length is large or None (unknown), an accelerated copy of the model
+                runs.
             is_video: whether the frames are consecutive.
             look_ahead: whether later frames are available, for keyframes and decoding over time.
             detect: whether to use the model's detector, if it has one; not for crops.
-            sample: given a number, returns up to so many frames, on which the size of the animals
-                is measured. Without it, they are taken to be as large as in training.
-            plan: the precisions of its networks. By default, they compute as the model does.
-            follows: whether a model with ``follows_mask`` does so, rather than take each image
-                for a crop.
-            fps: of the frames. People's keyframes are no further apart in time than at 25.
+            sample: ``sample(n)`` returns up to n frames, on which the size of the animals is
+                measured. If None, the animals are assumed to be as large as in training.
+            plan: the precision of each network. By default, the model's own precision is kept.
+            follows: whether a model with ``follows_mask`` tracks its subject by the mask. If False,
+                each image is treated as a crop.
+            fps: the frame rate. Keyframes of people are no further apart in time than at 25 fps.
         """
         if follows and self.model.follows_mask:
             locator: Locator = CroppedMaskLocator(self._observer)
@@ -354,7 +356,7 @@ class Predictor:
         return with_shortcuts(chain, is_video and look_ahead)
 
     def make_tracking(self, chain: Chain, is_video: bool) -> Tracking:
-        """Return the stage that follows a chain; only a video of several animals has a tracker."""
+        """Return the tracking stage for a chain; only a video of several animals has a tracker."""
         count = chain.detection.num_individuals
         return Tracking(self._tracker if is_video and count != 1 else None, count)
 
@@ -369,10 +371,10 @@ class Predictor:
 
         Args:
             recording: from :func:`zoo.tracking.inference.inputs.locate`.
-            name: begins the names of its frames.
+            name: the prefix of the frame names.
             resume_files: by clip, a file to which points are appended as they are found, and from
                 which an interrupted call resumes. The caller deletes them.
-            proofread: identities from an earlier result, which count unless labels give any.
+            proofread: identities from an earlier result, used unless the labels give identities.
         """
         if self._layout is not None and recording.size is not None:
             self._layout.check_size(recording.size, recording.path)
@@ -446,7 +448,7 @@ class Predictor:
     def _choose_precision(
         self, recording: Recording, resume_files: Mapping[int, Path]
     ) -> PrecisionPlan:
-        if self.model.follows_mask:  # its observer runs the model itself
+        if self.model.follows_mask:  # the Observer runs the model itself
             return PrecisionPlan(self.model)
         return choose_precision(
             self.model,
@@ -460,7 +462,7 @@ class Predictor:
     def _open_log(
         self, chain: Chain, recording: Recording, clip: int, file: Path | None
     ) -> EstimateLog:
-        """Return what an earlier call has found, if nothing has changed that this depends on."""
+        """Return the log of estimates, resumed from an earlier call if that had the same inputs."""
         if file is None:
             return EstimateLog(chain.pose.shape)
         regions = recording.regions and recording.regions.to_dict()
@@ -475,12 +477,12 @@ class Predictor:
 
     @property
     def discovered_by(self) -> str:
-        """The digest of the weights if they have discovered the keypoints; '' for named ones."""
+        """The digest of the weights if the keypoints are discovered; '' for named keypoints."""
         return self._weights_digest if self.model.keypoints.get("semantics") == "discovered" else ""
 
     @cached_property
     def _weights_digest(self) -> str:
-        digest = hashlib.sha256()  # the files of interrupted predictions hold it
+        digest = hashlib.sha256()  # stored in the resume files of interrupted predictions
         for name, value in sorted(self.model.state_dict().items()):
             digest.update(name.encode() + value.detach().cpu().contiguous().numpy().tobytes())
         return digest.hexdigest()
@@ -494,7 +496,7 @@ class Predictor:
         is_video: bool,
         proofread: Labels | None,
     ) -> _Tracked:
-        """Turn the estimates of a clip, which it takes out of their list, into individuals."""
+        """Assign a clip's estimates to individuals; ``by_region`` is emptied to free memory."""
         length, thresholds = len(by_region[0].counts), self.model.predict_thresholds
         predicted = recording.predicted_frames(length)
         report_cuts(recording, cuts if predicted is None else predicted[list(cuts)].tolist())
@@ -516,7 +518,7 @@ class Predictor:
             if given is None and chain.region is None and not is_sorted:
                 identities = put_main_first(identities, estimates, tracking.tracker is not None)
             first = sum(column.shape[1] for column in columns)
-            # Doubts of different regions cannot be compared, so they keep their ranks.
+            # Switches from different regions are not comparable, so they are merged by rank.
             moments = identities.possible_switches
             switches += enumerate(renumber_switch(each, predicted, first) for each in moments)
             individuals, count = identities.individuals, tracking.num_individuals
@@ -548,7 +550,7 @@ class Predictor:
     def _diagnose(
         self, searches: Sequence[Search], tracks: Tracks, recording: Recording, is_video: bool
     ) -> tuple[list[str], bool]:
-        """Say what the searches have noticed; return the problems, and if labels are needed."""
+        """Report the diagnostics; return the problems, and whether labels are needed."""
         if len(searches) == 1:
             searches[0].diagnostics.compare_with_training(tracks, is_video)
         lacks_crops = self.model.crop_scale and not (self.top_down or self.cropping)
@@ -564,14 +566,15 @@ class Predictor:
         self, recording: Recording, is_video: bool, plan: PrecisionPlan
     ) -> list[Search]:
         """Return the stages for each region; for the whole frame if there are none."""
-        regions = None if recording.is_prepared else recording.regions  # a set has been cut
+        # A prepared set is already cropped.
+        regions = None if recording.is_prepared else recording.regions
 
         @cache
         def sample(count: int) -> list[Frame]:
             frames = recording.sample(count)
             if regions is None:
                 return frames
-            # One zoom serves all regions, since an empty one cannot tell the size of its animals.
+            # All regions share one zoom, since an empty region has no animals to measure.
             fitting = (f.image for f in frames if f.image.shape[1::-1] == regions.frame_size)
             return [Frame(regions.paint_outside(image)) for image in fitting]
 
@@ -611,7 +614,7 @@ class Predictor:
         return [Search(c, t, Diagnostics(c, recording)) for c, t in zip(chains, trackings)]
 
     def _sample_inputs(self, recording: Recording, count: int) -> list[Tensor]:
-        """Return up to so many images (3, H, W) of a recording, cut as the model would get them."""
+        """Return up to ``count`` images (3, H, W) of a recording, cropped as the model's input."""
         detection: DetectionStage = self.top_down or WholeFrames(self.preprocess, 1)
         if isinstance(recording, PreparedRecording):
             crops = recording.sample_crops(count)
@@ -623,7 +626,7 @@ class Predictor:
         return [torch.from_numpy(expand_gray(crop.image)).movedim(-1, 0) / 255 for crop in crops]
 
     def _accelerate(self, plan: PrecisionPlan, num_frames: int | None) -> Model:
-        """Return the model of a plan, with faster light U-Nets if so many frames repay that."""
+        """Return the plan's model, with accelerated light U-Nets if ``num_frames`` is large."""
         model: Model = plan.model
         is_long = num_frames is None or num_frames * model.tta_rotations >= MIN_PASSES
         if plan.autocasts or not is_long:
@@ -639,7 +642,7 @@ def _name_subjects(model: Model) -> str:
 
 
 def _has_scores(model: Model, preprocess: Preprocess) -> bool:
-    """Return whether a model gives scores; one that declares none is tried."""
+    """Return whether a model outputs scores; if it declares none, run it on a blank image."""
     if "landmarks.score" in model.infers:
         return True
     with warnings.catch_warnings():
@@ -649,6 +652,6 @@ def _has_scores(model: Model, preprocess: Preprocess) -> bool:
 
 
 def _count_frames(recording: Recording) -> int | None:
-    """Return the expected length of a recording, in which each region counts as a frame."""
+    """Return the expected number of frames times the number of regions; None if unknown."""
     regions = None if recording.is_prepared else recording.regions
     return recording.expected_length * (len(regions.regions) if regions else 1) or None

@@ -1,4 +1,4 @@
-"""The search of one region of a recording, or of its whole frames, and the loop that feeds them."""
+"""The inference stages for one region or for whole frames, and the loop over the frames."""
 
 import math
 from collections import deque
@@ -37,12 +37,13 @@ NO_HEAD_FOUND = (
 
 @dataclass
 class Search:
-    """The stages for one region of a recording, or for its whole frames, and what they noticed."""
+    """The inference stages and diagnostics for one region of a recording, or for whole frames."""
 
     chain: Chain
     tracking: Tracking
     diagnostics: Diagnostics
-    scores: list[Array] = field(default_factory=list)  # by clip, the mean of each kept instance
+    # By clip, the mean score of each kept instance.
+    scores: list[Array] = field(default_factory=list)
 
     @property
     def name(self) -> str:
@@ -58,7 +59,7 @@ class Search:
         return is_alone or self.tracking.tracker is not None
 
     def check(self, recording: Recording, estimates: Estimates, is_video: bool) -> None:
-        """Say if no animal was found, and give up tracking in images that seem unrelated."""
+        """Report missing animals or a sideways video; disable tracking for unrelated images."""
         name, tracking = self.name, self.tracking
         noun = noun_of(self.chain.pose.model)
         if not len(estimates.scores) and self.chain.detection.is_top_down:
@@ -86,7 +87,7 @@ class Search:
                 write_line(Finding("not_tracked", message, "info", name=name, noun=noun.many))
 
     def _is_sequence(self, recording: Recording, estimates: Estimates) -> bool:
-        """Return whether images have one size, and their animals move little between two."""
+        """Return whether all images have one size, and the animals move little between images."""
         sizes = recording.frame_sizes(len(estimates.counts))
         if sizes is None or np.ptp(sizes, axis=0).any():
             return False
@@ -97,7 +98,7 @@ class Search:
 def estimate_clip(
     searches: Sequence[Search], recording: Recording, clip: int, log: EstimateLog, is_video: bool
 ) -> tuple[list[Estimates], list[int]]:
-    """Pass those frames of a clip through each search's chain that a log does not have yet.
+    """Run each search's chain on the frames of a clip that are not yet in ``log``.
 
     This is the only loop over the frames of a prediction; each is decoded once for all regions.
     Any video may have cuts, whatever it shows. Only a finder's clips already end at them.
@@ -107,7 +108,7 @@ def estimate_clip(
     """
     count, num_stored = len(searches), len(log)
     chains = [search.chain for search in searches]
-    # A resumed run begins where a task does, so that it has the same keyframes.
+    # A resumed run starts at a task boundary, so that it has the same keyframes.
     size = recording.size or (1, 1)  # the tasks of crops do not depend on it
     first = num_stored // count
     first -= first % math.lcm(*(chain.frames_per_task(size) for chain in chains))
@@ -165,7 +166,7 @@ def choose_pose_search(model: Model) -> PoseSearch | None:
 
 
 def with_shortcuts(chain: Chain, looks_ahead: bool) -> Chain:
-    """Return a chain with a detector that, in a video, spares it where the animals allow."""
+    """Return the chain with the options that skip the detector on some frames of a video."""
     detection, pose = chain.detection, chain.pose
     assert isinstance(detection, TopDown)
     is_single = detection.num_individuals == 1
@@ -178,12 +179,12 @@ def with_shortcuts(chain: Chain, looks_ahead: bool) -> Chain:
 
 
 def in_region(chain: Chain, region: Region, is_video: bool) -> Chain:
-    """Return a chain that sees only a region, and keeps at most its number of animals."""
+    """Return the chain restricted to ``region``, and to at most ``region.animals`` animals."""
     return with_count(replace(chain, region=region), region.animals, is_video)
 
 
 def with_count(chain: Chain, count: int, is_video: bool) -> Chain:
-    """Return a chain that expects so many individuals, if it has a detector."""
+    """Return the chain set to ``count`` individuals; unchanged if it has no detector."""
     if not isinstance(chain.detection, TopDown):
         return chain
     detection = replace(chain.detection, given_count=count)

@@ -136,13 +136,13 @@ class Masks:
     def save(self, folder: str | os.PathLike[str]) -> Path:
         """Write a PNG file for each frame, named as its image or by its number; return the folder.
 
-        One individual is white on black. Several have a palette, in which their indices count from
-        1; where two overlap, the later one is kept. ``zoo.prepare`` takes such a folder as
-        ``masks``. It appears whole, and replaces an earlier one unless that has been edited.
+        One individual is white on black. Several are stored as palette indices that count from 1;
+        where two overlap, the later one is kept. ``zoo.prepare`` takes such a folder as ``masks``.
+        The folder is written atomically, and replaces an earlier one unless that was edited.
 
         Raises:
             FileExistsError: the folder holds other files, or edited ones.
-            ValueError: it has the name of a PNG file.
+            ValueError: ``folder`` has the name of a PNG file.
             OSError: it cannot be written.
         """
         if Path(folder).suffix.lower() == ".png":

@@ -39,8 +39,8 @@ class Tracks:
     Attributes:
         names: the K landmark names.
         edges: pairs of landmark indices that form limbs.
-        frames: the T frame names: an image's file name, or ``video/000012``. They are a list, or
-            for a video a sequence that makes them on demand and equals that list.
+        frames: the T frame names: an image's file name, or ``video/000012``. This is a list, or for
+            a video a lazy sequence that compares equal to the list.
         xy: (T, N, K, 2) float32, in pixels of the recording, with pixel centres at integers and y
             pointing down. NaN where an individual is absent or a point was below ``min_score``.
         scores: (T, N, K) in [0, 1], or None if the model has no scores. See also `confidence`.
@@ -58,16 +58,16 @@ class Tracks:
         individuals: the N names, if the individuals have more than their numbers from 1.
         filled: (T, N, K) bool, the points that :meth:`fill_gaps` has interpolated; None if no gap
             was to be filled.
-        regions: those to which the prediction was limited, or None. ``regions.region_of(n)`` is
-            the region of individual ``n``, with its ``name`` and its ``corners`` (M, 2).
+        regions: the regions to which the prediction was limited, or None. ``regions.region_of(n)``
+            is the region of individual ``n``, with its ``name`` and its ``corners`` (M, 2).
         predicted_frames: (P,) int, the numbers of the frames if only a part of the recording was
             predicted; else None. Frame ``t`` is still at ``xy[t]``, and the others are NaN.
         masks: :class:`zoo.Masks`, of which ``masks[t, n]`` is (H, W) bool; or None. See the
-            argument ``masks`` of :func:`zoo.predict`. Once ``xy`` is replaced by one of other
-            frames or individuals, the methods leave the masks out.
+            argument ``masks`` of :func:`zoo.predict`. If ``xy`` is replaced by an array with other
+            frames or individuals, the methods ignore the masks.
         source_digest: identifies the content that ``source`` had; "" if unknown. Nothing is drawn
             on files that have changed since, unless a method is given them as ``source``.
-        zones: those of the file of regions, for :meth:`measure_zones`.
+        zones: the zones of the regions file, for :meth:`measure_zones`.
     """
 
     names: Sequence[str]
@@ -128,11 +128,12 @@ class Tracks:
         """Plot a frame with its landmarks, limbs and masks, and return matplotlib's axes.
 
         Args:
-            frame: its number; by default the first that has a point. Unsure points are rings.
+            frame: the frame's number; by default the first with a point. Unsure points are drawn as
+                rings.
             names: whether to write the names of the keypoints, or of the individuals if there are
                 several. By default, up to 24 are written, but no mere numbers such as ``kp07``.
-            source: the video or the images, as ``zoo.predict`` got them. Give it if they were
-                arrays or have been moved; without it, the points then stand on empty axes.
+            source: the video or the images, as ``zoo.predict`` got them. Give ``source`` if they
+                were arrays or have been moved; otherwise the points are then plotted on empty axes.
             ax: the axes to draw on; by default those of a new figure.
 
         Raises:
@@ -205,13 +206,13 @@ class Tracks:
 
         Args:
             path: the file; its folder is created if necessary.
-            format: as for ``keypoint-zoo predict --format``. By default, the end of the name tells
-                it: ``csv`` (.csv), ``tidy`` (_tidy.csv), ``coco`` (.json), ``npz`` (.npz), ``dlc``
-                (_dlc.csv), ``dlc-h5`` (_dlc.h5), ``slp`` (.slp), ``sleap-h5`` (.analysis.h5) or
-                ``nwb`` (.nwb).
+            format: as for ``keypoint-zoo predict --format``. By default, it is inferred from the
+                end of the file name: ``csv`` (.csv), ``tidy`` (_tidy.csv), ``coco`` (.json),
+                ``npz`` (.npz), ``dlc`` (_dlc.csv), ``dlc-h5`` (_dlc.h5), ``slp`` (.slp),
+                ``sleap-h5`` (.analysis.h5) or ``nwb`` (.nwb).
 
         Raises:
-            ConfigError: the format is unknown or not told by the name, or its library is missing.
+            ConfigError: the format is unknown or cannot be inferred, or its library is missing.
             ValueError: the format refers to the recording, but ``source`` is unknown; the suffix
                 is that of another format; or the file exists and holds something else.
             OSError: the file cannot be written.
@@ -304,15 +305,17 @@ class Tracks:
     def measure_zones(self, bin_seconds: float | None = None) -> list[dict[str, Any]]:
         """Return a row for each individual in its whole arena, and in each of its `zones`.
 
-        An individual is where its keypoint ``trunk``, ``centre``, ``center``, ``centroid`` or
-        ``body`` is, or else at the mean of its points. A missing point does not move it, jitter is
-        no distance, and pauses of the recording count for nothing. ``pandas.DataFrame`` takes the
-        rows. A record that was written without a table of visits gives the rows of its own table.
+        An individual's position is its keypoint ``trunk``, ``centre``, ``center``, ``centroid`` or
+        ``body``, or else the mean of its points. A missing point does not shift the position,
+        jitter adds no distance, and pauses of the recording are not counted. ``pandas.DataFrame``
+        takes the rows. A record that was written without a table of visits gives the rows of its
+        own table.
 
         Args:
-            bin_seconds: give the rows for each bin of this length, with the further keys
+            bin_seconds: give the rows for each time bin of this length, with the further keys
                 ``start_s`` and ``end_s``. Bins without a predicted frame are left out. If a frame
-                lasts longer than a bin, the least multiple that holds it is used.
+                lasts longer than a bin, the smallest multiple of ``bin_seconds`` that holds a frame
+                is used.
 
         Returns:
             Rows with the keys ``individual``, ``region``, ``zone`` (``anywhere`` for the whole
@@ -368,8 +371,8 @@ class Tracks:
     def swapped(self, first: int, second: int, start: int) -> Tracks:
         """Return the tracks with two individuals exchanged from frame ``start`` onwards.
 
-        All three count from 0. Doubtful moments stay with the animals that they concern. The same
-        swap again restores the tracks.
+        ``first``, ``second`` and ``start`` count from 0. Doubtful moments stay with the animals
+        that they concern. Repeating the swap restores the tracks.
 
         Raises:
             ValueError: the frame or an individual does not exist, both are the same, or they are
@@ -403,7 +406,7 @@ class Tracks:
 
     @property
     def may_be_unrelated(self) -> bool:
-        """Whether an individual's number says nothing about who it is in the next frame."""
+        """Whether the same individual number may be a different animal in the next frame."""
         is_video = self.times is not None or (bool(self.source) and isinstance(self.source, str))
         return not self.tracked and (self.xy.shape[1] > 1 or not is_video)
 
@@ -451,12 +454,12 @@ class Tracks:
     def fill_gaps(self, max_gap: int) -> Tracks:
         """Return the tracks with each point's gaps of up to ``max_gap`` predicted frames filled.
 
-        The point moves on a straight line, at a constant speed, between the places before and after
-        the gap. It has the score 0 there, and `filled` marks it. The ends of a track stay empty.
+        The point is interpolated linearly between its positions before and after the gap. It has
+        the score 0 there, and `filled` marks it. The ends of a track stay empty.
 
-        So does a gap between what may be two animals: one at a `doubtful` moment, between frames
-        of different sizes, or after which the animal is further away than its length plus twice
-        the way that its speed explains. A single individual of images that are not tracked is not
+        A gap also stays empty if the identity may change across it: at a `doubtful` moment, between
+        frames of different sizes, or if the animal reappears further away than its length plus
+        twice the distance expected from its speed. A single individual in untracked images is not
         filled either, with a warning.
 
         Raises:

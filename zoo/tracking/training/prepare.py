@@ -44,12 +44,12 @@ MAX_LISTED_SKIPS = 5
 
 @dataclass(frozen=True)
 class PreparedSet:
-    """A prepared set. It stands for its folder as a path, and shows its first sheet in a notebook.
+    """A prepared set. It can be used as the path of its folder; a notebook shows its first sheet.
 
     Attributes:
         folder: where it is.
-        clips, frames: how many it has. They are 0 for a dataset that is only linked, and in all
-            but the first process of a launcher.
+        clips, frames: the numbers of clips and frames. Both are 0 for a dataset that is only
+            linked, and in all but the first process of a launcher.
         new: the number of clips that this call has added.
         skipped: (name, reason) of what could not be read.
         keypoint_names: those of its labels, if it has any.
@@ -141,8 +141,9 @@ def prepare(
         source: a video, a folder of frames, a folder of these, or a list.
         out: the folder of the set; by default ``data/READER``.
         reader: ``video``, or a dataset or tool of ``keypoint-zoo prepare --list``.
-        subject: its number, ``"all"``, a pixel ``(x, y)`` or a box ``(left, top, width, height)``
-            in the first frame, text such as ``"X,Y@FRAME"``, or a list of points, boxes or texts.
+        subject: the subject's number, ``"all"``, a pixel ``(x, y)`` or a box ``(left, top, width,
+            height)`` in the first frame, text such as ``"X,Y@FRAME"``, or a list of points, boxes
+            or texts.
         finder: the name or the config of the subject finder. The default downloads DETR and SAM 2
             once; ``auto`` uses no model that has learned from labels.
         masks: a folder with your own masks, a PNG file for each frame.
@@ -151,14 +152,15 @@ def prepare(
             DINOv2 reads them, gives sharper crops and masks.
         fit: how whole frames are made square: ``stretch``, ``pad`` or ``crop``.
         options: further arguments of the reader, such as ``{"crop_scale": 3}``.
-        workers: further processes. A script then needs ``if __name__ == "__main__":``.
+        workers: the number of worker processes. With workers, a script needs ``if __name__ ==
+            "__main__":``.
         device: of the finder's networks; by default, a GPU if one works.
         launcher: none, pytorch, slurm or mpi; its processes replace the workers.
         verbose: write the summary to stderr, after the progress.
 
     Raises:
-        ConfigError: an option or the labels are wrong, or ``out`` was prepared otherwise or, as a
-            default, holds other recordings.
+        ConfigError: an option or the labels are wrong, ``out`` was prepared with other settings, or
+            the default ``out`` holds other recordings.
         OSError, ValueError: nothing can be read, or the set cannot be written.
 
     Example:

@@ -36,7 +36,8 @@ from zoo.drawing.bodies.painting import Painter
 from zoo.drawing.bodies.part_maps import find_parts
 from zoo.drawing.bodies.untangling import raise_head, separate_pairs
 
-MASKS = ("parts", "shapes")  # in the extra of a pose; they are its picture's, and do not pass on
+# Keys in a pose's extra that belong to its own picture, and are not transferred.
+MASKS = ("parts", "shapes")
 LEARNED = (*MASKS, "depths", "inside", "facing")
 DRAWN = ("render", "motion", "source_landmarks")
 NOBODY = (
@@ -53,13 +54,13 @@ class Articulated(RenderingPipeline):
     ``zoo.predict`` cuts these with the detector. The methods that draw take whole pictures of any
     size, and find the main person in each, or warn. What does not move keeps its pixels.
 
-    The landmarks are the 14 joints of Leeds Sports Pose and the middle of the head. One that lies
-    outside the picture has the lowest score. Their ``extra`` has each one's ``confidence`` (B, 15),
-    which may be high for such a joint, the person's ``mask`` (B, 1, H/2, W/2), and what
-    ``encoders/body_parts`` gives. It also has ``hands`` (B, 2, 2), from each wrist to the middle of
-    its hand, in metres along and across the forearm, and ``areas`` (B, P), the square metres that
-    each part shows. Of a driving picture, only the directions and the foreshortening of the bones
-    reach the result.
+    The landmarks are the 14 joints of Leeds Sports Pose and the middle of the head. A joint outside
+    the picture has the lowest score. The landmarks' ``extra`` has each joint's ``confidence`` (B,
+    15), which may be high even outside the picture, the person's ``mask`` (B, 1, H/2, W/2), and the
+    outputs of ``encoders/body_parts``. It also has ``hands`` (B, 2, 2), the offset from each wrist
+    to the middle of its hand, in metres along and across the forearm, and ``areas`` (B, P), the
+    visible area of each part in square metres. From a driving picture, only the directions and the
+    foreshortening of the bones are transferred.
 
     Args:
         encoder: maps a crop to logits of the 14 joints, and to features. It is not trained.
@@ -100,7 +101,7 @@ class Articulated(RenderingPipeline):
         ),
         cropped_subject="one person",
     )
-    # No weights of its own decide these, and they improve from release to release.
+    # These stages have no weights of their own, and improve from release to release.
     unverified_stages = ("render", "layers", "motion", "forecast")
     working_size: int
 
@@ -153,7 +154,7 @@ class Articulated(RenderingPipeline):
 
     @torch.no_grad()
     def infer(self, batch: Batch) -> Outputs:
-        """Return the pose of the driving crop, and the source crop in it if there is one."""
+        """Return the driving crop's pose, and any source crop rendered in that pose."""
         pose = self.find_landmarks(need(batch, "driving"))
         if batch.source is None:
             return Outputs(landmarks=pose)
@@ -197,7 +198,7 @@ class Articulated(RenderingPipeline):
         return join_poses(poses)
 
     def _find_or_warn(self, pictures: Tensor) -> Landmarks:
-        """Do what `find_subject` does, but take a picture without a person for a crop of one."""
+        """Like `find_subject`, but if no person is found, warn and treat the picture as a crop."""
         finder, poses = self._make_finder(), []
         for picture in pictures.split(1):
             if (pose := finder.find(picture)) is None:
@@ -208,9 +209,9 @@ class Articulated(RenderingPipeline):
     def retarget(
         self, pose: Landmarks, source_pose: Landmarks, found: Landmarks | None = None
     ) -> Landmarks:
-        """Return one pose of `find_subject` as the person of another picture takes it.
+        """Retarget one pose from `find_subject` to the person of ``source_pose``.
 
-        If its joints have been moved, ``found`` is the pose as it was.
+        If the joints of ``pose`` have been edited, ``found`` is the pose before the edit.
 
         Raises:
             ValueError: a pose is not from `find_subject`.
@@ -234,9 +235,9 @@ class Articulated(RenderingPipeline):
     def driver(self, source: Tensor, initial: Tensor | None, adapt_scale: bool) -> Driver:
         """Return a function from a clip's frames to the poses of the source; see ``Renders``.
 
-        The bones always turn as the clip's do. With any ``initial``, the person stays in their own
-        place and size, whatever ``adapt_scale`` says. ``zoo.animate`` finds steadier joints, since
-        it sees the whole clip first.
+        The bones always take the directions of the clip's bones. If ``initial`` is given, the
+        person keeps their position and size, regardless of ``adapt_scale``. ``zoo.animate`` finds
+        steadier joints, since it sees the whole clip first.
         """
         drive = ClipDriver(self._make_finder(), self._find_or_warn(source), initial is None)
         return lambda frames: drive(frames)  # a loaded model sets its mode only for a function
@@ -247,10 +248,10 @@ class Articulated(RenderingPipeline):
     ) -> Callable[[Landmarks], Outputs]:
         """Return a function that draws whole pictures in poses, and warns once of each limit.
 
-        ``source_pose`` is what `find_subject` has found in these pictures, at any size. A fourth
-        channel is the opacity of pictures on white, and gives the outputs' ``extra`` a
-        ``render_opacity`` and a ``background_opacity``. Its ``findings`` are all limits that these
-        poses meet, also those that it has warned of before.
+        ``source_pose`` is the result of `find_subject` for ``source``, at any resolution. A fourth
+        channel of ``source`` is the opacity of pictures composited on white, and adds
+        ``render_opacity`` and ``background_opacity`` to the outputs' ``extra``. The ``findings`` in
+        ``extra`` list all limits that the poses reach, including those that were already warned of.
 
         Shapes:
             (B, 3 or 4, H, W) -> function from Landmarks of B poses, or any number if B = 1, to

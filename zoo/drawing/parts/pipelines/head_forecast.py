@@ -16,8 +16,8 @@ from zoo.drawing.heads import crops
 from zoo.drawing.heads.painting import Crop
 from zoo.drawing.parts.pipelines.heads import Heads
 
-# Of a landmark, in a crop that is 2 wide. A predictor draws a head that is unlike those of its
-# training towards them, and a warp that followed further would melt the face.
+# Maximum displacement of a landmark, in normalized coordinates of the crop. A predictor pulls an
+# unfamiliar head towards those of its training, and a larger warp would distort the face.
 MAX_TRAVEL = 0.1
 
 
@@ -62,7 +62,7 @@ class HeadForecast(Heads):
     def iter_forecast(
         self, frames: Tensor, steps: int, last: Tensor, condition: Choice = None, **options: Any
     ) -> Iterator[Tensor]:
-        """Yield the pictures (1, 3, H, W) of `iter_predictions`, whose arguments it takes."""
+        """Yield the renders (1, 3, H, W) of `iter_predictions`, with the same arguments."""
         for outputs in self.iter_predictions(frames, steps, last, condition, **options):
             yield need(outputs, "render")
 
@@ -76,10 +76,11 @@ class HeadForecast(Heads):
         where: str = "the last frame",
         box: Sequence[int] | None = None,
     ) -> Iterator[Outputs]:
-        """Yield the pictures that follow one clip, whose last frame is also given at any size.
+        """Yield the predicted frames of one clip; ``last`` is its last frame, at any size.
 
-        The head's crop in that frame serves for all. ``where`` and ``box`` are as in
-        ``find_subject``. While the prediction is far from the last frame, the head stands still.
+        The head's crop box in ``last`` is used for all frames. ``where`` and ``box`` are as in
+        ``find_subject``. While the predicted landmarks are far from those of ``last``, the previous
+        output is repeated.
 
         Shapes:
             (1, T, 3, h, w), steps, (1, 3, H, W) -> steps of Outputs with render (1, 3, H, W),

@@ -62,8 +62,8 @@ class Heads(RenderingPipeline):
         image_size: side of the crops.
         motion: moves the picture's own pixels with the landmarks, as ``motions/landmark_spline``
             does. Without it, the image pipeline draws the crop.
-        tta_flip_pairs: ``predict`` and ``infer`` also look at a mirrored view, in which these
-            landmarks change places and the head lies as the prior's poses do on average.
+        tta_flip_pairs: the pairs of landmarks that swap under mirroring. If given, ``predict`` and
+            ``infer`` also use a mirrored view, with the head aligned to the prior's mean pose.
         tracker, predict_thresholds: as in ``pipelines/ensemble``.
         edges: pairs of landmarks that overlays join; by default, the image pipeline's limbs.
 
@@ -152,7 +152,7 @@ class Heads(RenderingPipeline):
         return need(self._correct(outputs, images), "landmarks")
 
     def _correct(self, outputs: Outputs, images: Tensor) -> Outputs:
-        """Return the outputs for some crops after any second look at them."""
+        """Return the outputs after test-time augmentation, if ``tta_flip_pairs`` is set."""
         if self.tta_flip_pairs is None:
             return outputs
 
@@ -199,10 +199,11 @@ class Heads(RenderingPipeline):
     def retarget(
         self, pose: Landmarks, source_pose: Landmarks, found: Landmarks | None = None
     ) -> Landmarks:
-        """Return one pose of `find_subject` at the place and in the size of another picture's.
+        """Retarget one pose from `find_subject` to the position and size of ``source_pose``.
 
-        If its points have been moved, ``found`` is the pose as it was, which keeps the rest still.
-        With a ``motion``, a pose that is very unlike the source's is taken only in part.
+        If ``pose`` has been edited, ``found`` is the pose before the edit, so that the unedited
+        points stay still. With a ``motion``, a pose that differs much from the source's is applied
+        only in part.
 
         Raises:
             ValueError: a pose is not from `find_subject`.
@@ -239,9 +240,9 @@ class Heads(RenderingPipeline):
     ) -> Driver:
         """Return a function from a clip's frames to the poses of the source; see ``Renders``.
 
-        ``source_pose`` is what `find_subject` has found in the source, and ``initial_pose`` what
-        a `follower` has in ``initial``. ``box`` chooses the clip's head. A frame without it keeps
-        the last pose, with one warning.
+        ``source_pose`` is the result of `find_subject` for ``source``, and ``initial_pose`` is the
+        result of a `follower` for ``initial``. ``box`` chooses the clip's head. A frame without
+        that head keeps the last pose, with one warning.
         """
         if initial is not None and initial_pose is None:
             [initial_pose] = self.follower(box)(initial)
@@ -258,7 +259,7 @@ class Heads(RenderingPipeline):
     def follower(self, box: Sequence[int] | None = None) -> HeadFollower:
         """Return a function from a clip's next frames to the poses of one head in them.
 
-        That is the largest of the first frame, or the one whose centre lies in ``box`` there.
+        The head is the largest in the first frame, or the one whose centre lies in ``box`` there.
         """
         return HeadFollower(self.instance_detector, self._look, box)
 
@@ -268,7 +269,7 @@ class Heads(RenderingPipeline):
     ) -> Callable[[Landmarks], Outputs]:
         """Return a function that draws whole pictures in poses.
 
-        ``source_pose`` is what `find_subject` has found in these pictures, at any size.
+        ``source_pose`` is the result of `find_subject` for ``source``, at any resolution.
 
         Shapes:
             (B, 3, H, W) -> function of Landmarks of B poses, or of any number if B = 1, to Outputs

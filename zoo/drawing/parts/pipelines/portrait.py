@@ -1,4 +1,4 @@
-"""Animate a portrait without training: match it to a clip's face, and follow that by its flow."""
+"""Animate a portrait without training: match it to a clip's face, and track that by flow."""
 
 from collections.abc import Callable
 from functools import cache
@@ -52,32 +52,37 @@ class Portrait(RenderingMixin, BasePipeline):
     Its landmarks are the seven of ``FACE_POINTS``. Poses from ``predict`` only bend the face.
 
     Args:
-        encoder: pretrained feature maps, in which the same part of two faces is alike.
+        encoder: gives pretrained feature maps, in which corresponding parts of two faces are
+            similar.
         flow: estimates optical flow.
         compositor: takes a foreground with an opacity, and the person's mask as the drawn maps.
         face_finder: finds the faces; None stands for ``detectors/drawn_face``.
-        head_finder: tells that default where the faces are, as its ``heads``. It is not trained.
+        head_finder: locates the faces for the default ``face_finder``, as its argument ``heads``.
+            It is not trained.
         image_size: side to which a loaded model's ``predict`` resizes images. Animation takes
             picture and clip at their own sizes.
         working_size: side in pixels at which a face is tracked, from its brows to its chin.
         min_score: the score that a face needs from the face finder.
-        max_turn: it warns if the two faces look in directions that differ by more. The unit is the
-            nose's distance from the middle of the face, in distances of the eyes.
-        min_correlation: the picture returns to rest while the flow explains the face less well.
+        max_turn: the difference in yaw between the two faces above which a warning is given. Yaw is
+            the nose's distance from the middle of the face, in inter-ocular distances.
+        min_correlation: the picture returns to its rest pose while the clip's face correlates less
+            than this with the flow-warped reference.
         max_distortion: the limit of the head's turn, as the root mean square of the flow in the
-            face without mouth and eyes. In its unit, the eyes are 0.67 apart.
-        max_motion: the limit of the head's shift, in half sides of the head window, which are about
-            three distances of the eyes. It also limits its tilt in radians, and its change of size.
-        eye_error, mouth_error: where the flow leaves more colour unexplained than the first number,
-            the clip's pixels begin to replace the picture's, and at the second they have.
-        mouth_stretch: the clip's pixels also replace the mouth's where the flow has added a share
-            of their height: in part from the first number on, and fully from the second.
+            face without mouth and eyes, in units in which the inter-ocular distance is 0.67.
+        max_motion: the limit of the head's shift, in units of half the head window's side (about
+            three inter-ocular distances). It also limits the tilt in radians, and the change of
+            size.
+        eye_error, mouth_error: (low, high) of the colour error that remains after warping by the
+            flow. The clip's pixels begin to replace the picture's at low, and replace them fully at
+            high.
+        mouth_stretch: (low, high) of the fraction by which the flow stretches the mouth vertically.
+            The clip's pixels begin to replace the mouth's at low, and replace them fully at high.
 
     Shapes:
         Batch with driving (B, 3, H, W) -> Outputs with landmarks
     Raises:
-        ValueError: the compositor takes no opacity, or a range does not rise. Animation raises it
-            if there is no face.
+        ValueError: the compositor takes no opacity, or a (low, high) pair is not increasing.
+            Animation also raises ValueError if there is no face.
     Source: none
     """
 
@@ -150,8 +155,8 @@ class Portrait(RenderingMixin, BasePipeline):
     def predict(self, images: Tensor) -> Outputs:
         """Find the landmarks of one face in each image; with a head finder, of the largest.
 
-        An image without a face gets those of the drawing, with the lowest score. In the
-        landmarks' ``extra``, ``has_other_faces`` (B,) says where the face finder offers more.
+        An image without a face gets the landmarks of the template drawing, with the lowest score.
+        In the landmarks' ``extra``, ``has_other_faces`` (B,) marks the images with further faces.
 
         Shapes:
             (B, 3, H, W) in [0, 1] -> Outputs with landmarks

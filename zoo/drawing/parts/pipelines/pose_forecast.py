@@ -53,15 +53,16 @@ from zoo.tracking.people.anatomy import (
     WRISTS,
 )
 
-MIN_STATES = 2  # which show a motion
+MIN_STATES = 2  # the fewest states that show a motion
 MARGIN = 0.04  # of the crop around a person; what the mask misses within it is removed too
-# In states: over how many the camera's zoom is measured, and after how many it has slowed to 1/e.
+# In states: the span over which the camera's zoom is measured, and the time constant of its decay.
 ZOOM_SPAN, ZOOM_DECAY = 3, 15
-MIN_ZOOM = 0.002  # per state; less is not told from a camera that shakes
+MIN_ZOOM = 0.002  # per state; a slower zoom cannot be told from camera shake
 MAX_RISE = 0.1  # of a body's height, by which a runner's feet leave the ground
 MAX_STRAY = 0.04  # the share of the legs' pixels that may lie far from their bones
-MAX_SKIPPED = 3  # frames at the clip's end whose legs are misread
-BORDER = 0.1  # of half the width; a joint so near the side may belong to a limb beyond it
+# The most frames at the clip's end that are skipped because their legs are misdetected.
+MAX_SKIPPED = 3
+BORDER = 0.1  # in normalized coordinates; a joint this near the side may belong to a truncated limb
 NOBODY = (
     "no person is found in the last frames of the clip. Give a clip that ends with the head, the "
     "shoulders and the arms of one in view, or --box around one who is small in the picture."
@@ -195,7 +196,7 @@ class PoseForecast(Articulated):
         return Outputs(states=predicted, true_states=states[:, self.context :])
 
     def choose_frames(self, fps: float) -> tuple[int, int, int]:
-        """Return the stride for a clip of this rate, and the fewest and most frames to pass."""
+        """Return the frame stride for a clip at ``fps``, and the fewest and most frames to pass."""
         stride = max(int(fps / self.frame_rate), 1)
         spacing = stride * self.frame_rate / fps
         least, most = (_count_frames(each, spacing) for each in (MIN_STATES, self.context))
@@ -203,7 +204,7 @@ class PoseForecast(Articulated):
 
     @torch.no_grad()
     def forecast(self, frames: Tensor, steps: int, fps: float | None = None) -> Tensor:
-        """Predict the frames that follow clips of ``fps`` frames a second, by default frame_rate.
+        """Predict the frames after clips whose rate is ``fps``, by default ``frame_rate``.
 
         A clip without a person stands still, with a warning, so that a whole batch can be scored.
 
@@ -225,7 +226,7 @@ class PoseForecast(Articulated):
     def iter_forecast(
         self, frames: Tensor, steps: int, last: Tensor, **options: Any
     ) -> Iterator[Tensor]:
-        """Yield the frames (B, 3, H, W) of `iter_predictions`, whose arguments it takes."""
+        """Yield the renders (B, 3, H, W) of `iter_predictions`, with the same arguments."""
         for outputs in self.iter_predictions(frames, steps, last, **options):
             yield need(outputs, "render")
 
@@ -244,10 +245,11 @@ class PoseForecast(Articulated):
     ) -> Iterator[Outputs]:
         """Yield the steps of ``forecast`` one by one; ``frames`` are every stride-th of the clip.
 
-        If they are unevenly spaced, ``times`` (T,) has the second at which each was taken.
+        If the frames are unevenly spaced, ``times`` (T,) has their timestamps in seconds.
         With ``is_strict``, a clip without a person in its last frames raises ValueError.
-        The frames may be smaller than ``last``, which is the one that is drawn. For a single clip,
-        ``read_earlier`` returns the frame (1, 3, H, W) so many before it, in case that is clearer.
+        ``frames`` may be smaller than ``last``, the frame that is rendered. For a single clip,
+        ``read_earlier(n)`` returns the frame (1, 3, H, W) that is n frames before ``last``, in case
+        the forecast starts from an earlier frame.
 
         Shapes:
             (B, T, 3, h, w), steps, (B, 3, H, W) -> steps of Outputs with render (B, 3, H, W). If
@@ -295,7 +297,7 @@ class PoseForecast(Articulated):
         is_strict: bool,
         read_whole: Callable[[int], Tensor],
     ) -> Iterator[Outputs]:
-        """Yield the forecast of frames that were taken at moments (T,), in states up to 0."""
+        """Yield the forecast of a clip; ``moments`` (T,) are its times in states, ending at 0."""
         least, length = _count_frames(MIN_STATES, interval * stride), len(clip)
         numbers, moments = skip_repeats(clip, moments, least)
         clip = clip[numbers] if len(numbers) < length else clip
@@ -359,14 +361,14 @@ def _finish(outputs: Outputs, like: Tensor) -> Outputs:
 
 
 def _count_frames(states: int, spacing: float) -> int:
-    """Return how many frames span so many states, if they lie ``spacing`` states apart."""
+    """Return the number of frames, ``spacing`` states apart, that span ``states`` states."""
     return math.ceil((states - 1) / spacing) + 1
 
 
 def _read_whole(
     clip: Tensor, last: Tensor, read_earlier: Callable[[int], Tensor] | None, age: int
 ) -> Tensor:
-    """Return the frame (1, 3, H, W) so many before the last, at the size of that."""
+    """Return the frame (1, 3, H, W) ``age`` frames before ``last``, at the size of ``last``."""
     if not age:
         return last
     return read_earlier(age) if read_earlier else resize(clip[-1 - age][None], last.shape[-2:])

@@ -40,9 +40,9 @@ class FitResult:
 
     Attributes:
         folder: the run, for ``zoo.load``, ``zoo.predict`` and ``publish``.
-        method_errors: expected error of ``heatmaps``; if that has a backbone, of the ``small``
-            model without it, in ``folder/small``; else of a more accurate ``large`` one, if any, in
-            ``folder/large``.
+        method_errors: the expected error by method. ``heatmaps`` is the model itself. If it has a
+            backbone, ``small`` is the model without one, in ``folder/small``. Otherwise ``large``
+            is a more accurate model, if there is one, in ``folder/large``.
         keypoint_names: (J,) strings.
         num_labelled_frames: the frames that the model learned from.
         keypoint_errors_px: (J,) expected error of each keypoint, in pixels of the recording; NaN
@@ -57,13 +57,13 @@ class FitResult:
             of other frames of the labelled recordings.
         has_detector: whether the model finds its instances in whole frames. Unless it is a student,
             the errors are then those in the crops of a detector that has not seen these frames.
-        tests_from_scratch: whether the tests began without the model of ``init``, since it has
-            learned nearly all the labels. The errors are then upper limits.
+        tests_from_scratch: whether the tests began without the model of ``init``, because that
+            model was trained on nearly all the labels. The errors are then upper bounds.
         suspect_labels: the labels that the held-out predictions contradict, the worst first; also
             in suspect_labels.csv. Each has ``recording``, ``frame``, ``keypoint``,
             ``exchanged_with``, and in pixels ``x``, ``y``, ``predicted_x`` and ``predicted_y``.
-        num_held_out, num_missed: the animals that the errors were measured on, and how many of
-            them that detector did not find. These count with a crop around their labels.
+        num_held_out, num_missed: the number of animals that the errors were measured on, and how
+            many of them the detector missed. A missed animal is scored in a crop around its labels.
         crops_per_second: of each method, on this device and without the detector.
         learning_curve: an entry for each stage, with ``minutes``, and with ``error``,
             ``small_error`` and ``training_error`` as measured; also in learning_curve.png.

@@ -1,4 +1,4 @@
-"""The frames that a student learns from, each with its teacher's mask and points."""
+"""The training examples of a student: frames with the teacher's mask and points."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -22,16 +22,15 @@ WHITE = 255
 
 @dataclass(frozen=True, slots=True)
 class Example:
-    """A whole frame, or a crop if that is gone, shrunk and compressed.
+    """A downscaled, compressed frame; or its stored crop, if the frame is unavailable.
 
     Attributes:
-        jpeg, png: the files of the image and of its mask, as uint8 arrays.
-        box: around the mask, in pixels of the image.
+        jpeg, png: the encoded image and the encoded mask, as uint8 arrays.
+        box: the mask's bounding box, in pixels of the image.
         points: (K, 3), x and y in these pixels and a weight from 0 to 1; NaN where unknown.
-        share: the subject's length over the image's longer side, if that is a whole frame in
-            which nothing else is a subject; otherwise 0. Only from such a frame can the student
-            learn what to leave alone.
-        rivals: the boxes of other things in the image, which might be taken for the subject.
+        share: the subject's length divided by the image's longer side, if the image is a whole
+            frame with no other subject; otherwise 0. Only such frames provide negative examples.
+        rivals: the boxes of distractors, which might be mistaken for the subject.
     """
 
     jpeg: Array
@@ -74,7 +73,7 @@ def make_example(
         mask: (h, w), from 0 to 1.
         window: the box of the frame over which the mask is stretched.
         points: (K, 3) as in `Example`, in pixels of the frame. By default, the mask's centroid.
-        shows_all: whether the frame is whole, and nothing else in it is a subject.
+        shows_all: whether ``frame`` is a whole frame with no other subject.
         rivals: as in `Example`, in pixels of the frame.
     """
     if (box := mask_box(mask >= 0.5, window)) is None:

@@ -1,4 +1,4 @@
-"""Follow a subject with its student alone: each window comes from the mask of the frame before."""
+"""Track a subject with the student alone, cropping each frame around the previous mask."""
 
 import math
 from collections.abc import Iterable, Iterator, Sequence
@@ -26,32 +26,32 @@ from registry.subjects import Box
 from registry.type_aliases import Array
 from zoo.tracking.finders.students.stretches import MIN_PRESENCE, SURE_PRESENCE
 
-MIN_AREA = 0.004  # of the window; a smaller mask is no subject
-MIN_PART_AREA = 0.05  # of the mask's main part
-MAX_PART_GAP = 0.1  # in sides of the window; what is farther from the main part is something else
-SIDE_INERTIA = 0.7  # so that the window follows a zoom, but not a stride
-MIN_WINDOW = 0.5  # in sides of the smallest one in training; what needs less may be a speck
-MAX_MISFIT = 0.2  # in sides of the window; a subject that is so far off gets another look
+MIN_AREA = 0.004  # minimum mask area, as a fraction of the window
+MIN_PART_AREA = 0.05  # minimum area of a mask's component, relative to the main component
+MAX_PART_GAP = 0.1  # maximum gap to the main component, as a fraction of the window size
+SIDE_INERTIA = 0.7  # smooths the window size, so that it follows a zoom but not a stride
+MIN_WINDOW = 0.5  # relative to the smallest window in training; a smaller subject may be noise
+MAX_MISFIT = 0.2  # window offset, as a fraction of its size, above which the frame is re-cropped
 MAX_FURTHER_LOOKS = 2
 
-SEARCH_SCALE_STEP = 2.2  # between the sides of the windows of a search
-SEARCH_STRIDE = 0.7  # in sides of a window
-FINEST_SEARCH = 1.5  # in sides of the smallest window in training
-MIN_SEARCH_SHARE = 0.12  # of the frame's longer side; this bounds the windows of a search
+SEARCH_SCALE_STEP = 2.2  # ratio between successive window sizes of a search
+SEARCH_STRIDE = 0.7  # as a fraction of the window size
+FINEST_SEARCH = 1.5  # smallest search window, relative to the smallest window in training
+MIN_SEARCH_SHARE = 0.12  # of the frame's longer side; limits the number of search windows
 NUM_SEARCH_CANDIDATES = 4
 SEARCH_BATCH_SIZE = 16
 MAX_SEARCH_INTERVAL = 16  # frames; the first searches come sooner
 
 
 class SubjectDetection(NamedTuple):
-    """What a student sees in one window.
+    """A student's detection in one window.
 
     Attributes:
         window: (left, top, side, side) in pixels of the frame.
-        mask: (S, S) bool, of that window.
-        box: around the mask, in pixels of the frame.
+        mask: (S, S) bool, covering the window.
+        box: the mask's bounding box, in pixels of the frame.
         points: (K, 3) float32, x and y in these pixels, and the score.
-        presence: the probability that this is its subject.
+        presence: the probability that the detection is the student's subject.
     """
 
     window: Crop
@@ -62,17 +62,17 @@ class SubjectDetection(NamedTuple):
 
     @property
     def is_present(self) -> bool:
-        """Whether it counts as the subject."""
+        """Whether ``presence`` is high enough to count as the subject."""
         return self.presence >= MIN_PRESENCE
 
     @property
     def is_sure(self) -> bool:
-        """Whether there is no reason to doubt that."""
+        """Whether ``presence`` is high enough for a confident detection."""
         return self.presence >= SURE_PRESENCE
 
 
 class History(NamedTuple):
-    """What a follower remembers: its last detection, the frames since, and since a sure one."""
+    """The last detection, and the frames since any detection and since a confident one."""
 
     last: SubjectDetection | None = None
     num_lost: int = 0
@@ -86,11 +86,11 @@ class History(NamedTuple):
 
 
 class Observer:
-    """Shows windows of frames to a student.
+    """Runs a student on windows of frames.
 
     Args:
         student: a pipeline with ``follows_mask`` in evaluation mode; it runs on its own device.
-        size: side S of its images.
+        size: side S of the student's input images, in pixels.
     """
 
     def __init__(self, student: Any, size: int) -> None:
@@ -106,11 +106,11 @@ class Observer:
             self._find_landmarks = partial(student.look, compute_maps=compute_maps)
 
     def look(self, frame: Array, window: Crop) -> SubjectDetection | None:
-        """Return what a window of a frame (H, W, 3) or (H, W) shows; None if its mask is empty."""
+        """Detect the subject in a window of a frame (H, W, 3) or (H, W); None without a mask."""
         return self._look_at_all(frame, [window])[0]
 
     def look_closely(self, frame: Array, window: Crop) -> SubjectDetection | None:
-        """Look at a window, and again around the subject until that lies in its middle."""
+        """Detect the subject in a window, and re-crop around it until it is centred."""
         found = self.look(frame, window)
         for _ in range(MAX_FURTHER_LOOKS):
             if found is None:
@@ -122,13 +122,14 @@ class Observer:
         return found
 
     def look_after(self, frame: Array, last: SubjectDetection) -> SubjectDetection | None:
-        """Look closely at where the subject was in a neighbouring frame."""
+        """Run `look_closely` at the position of ``last``, from a neighbouring frame."""
         return self.look_closely(frame, self._fit_window(frame, last, last.window[2]))
 
     def search(self, frame: Array) -> SubjectDetection | None:
-        """Return the likeliest detection in a whole frame, however unsure it is."""
-        # Of the many specks in a frame, one looks like the subject by chance. So what is smaller
-        # than in any lesson must be the surer, and at the least side beyond all doubt.
+        """Return the most confident detection in a whole frame, however low its presence."""
+        # Among the many specks in a frame, one resembles the subject by chance. So a detection that
+        # is smaller than the training examples needs a higher presence, close to 1 at the minimum
+        # size.
         taught_side = self._get_least_side(frame) / MIN_WINDOW
 
         def weigh(found: SubjectDetection) -> SubjectDetection:
@@ -139,7 +140,7 @@ class Observer:
         return max(candidates, key=lambda each: each.presence, default=None)
 
     def list_candidates(self, frame: Array) -> list[SubjectDetection]:
-        """Return the few things in a whole frame that are most like the subject; some repeat."""
+        """Return the few best detections in a whole frame, possibly with duplicates."""
         windows = self._list_search_windows(frame.shape[1::-1])
         hints: list[SubjectDetection] = []
         for batch in batched(windows, SEARCH_BATCH_SIZE, strict=False):
@@ -151,20 +152,20 @@ class Observer:
     def _fit_window(
         self, frame: Array, found: SubjectDetection, earlier_side: float | None = None
     ) -> Crop:
-        """Return the window around a subject's box; its side moves slowly from an earlier one."""
+        """Return the window around a detection, with its size smoothed by ``earlier_side``."""
         side = max(self._measure_side(found), self._get_least_side(frame), MIN_SIDE)
         if earlier_side is not None:
             side = SIDE_INERTIA * earlier_side + (1 - SIDE_INERTIA) * side
         return window_around(box_centers(found.box).tolist(), (side, side))
 
     def _measure_side(self, found: SubjectDetection) -> float:
-        """Return the side in pixels of the window in which the student has learned such a mask."""
-        # By the length alone, a lost tail would shrink the window, which would lose more of it.
+        """Return the window size in pixels that training would use for a detection's mask."""
+        # With the length alone, a missed tail would shrink the window and cut off more of the tail.
         root_of_area = found.window[2] * math.sqrt(_measure_share(found.mask))
         return max(self._window_scale * max(found.box[2:]), self._area_scale * root_of_area)
 
     def _get_least_side(self, frame: Array) -> float:
-        """Return the side in pixels below which the student has not been taught its subject."""
+        """Return the minimum window size in pixels; training had no smaller windows."""
         return float(
             min(MIN_WINDOW * self._smallest_window, MIN_SEARCH_SHARE) * max(frame.shape[:2])
         )
@@ -209,8 +210,8 @@ class Follower:
     """Follows the subject through consecutive frames, and searches for it when it is lost.
 
     Args:
-        observer: has the student.
-        history: that of an earlier follower, whose work this one resumes.
+        observer: runs the student.
+        history: the state of an earlier follower, to resume from.
         search_interval: the most frames from one search to the next, while the subject is lost.
     """
 
@@ -229,9 +230,10 @@ class Follower:
         last, num_lost, num_unsure = self._history
         found = last and self._observer.look_after(frame, last)
         if not (found and found.is_sure):
-            # Soon after a detection, what is in its place is likely to be the subject.
+            # Soon after a detection, an unsure detection at the same position is likely the
+            # subject.
             is_kept = found and found.is_present and num_lost <= MAX_SEARCH_INTERVAL
-            # Or it is something else, and the subject has come back in another place.
+            # But it may be a distractor, with the subject elsewhere, so search periodically.
             is_doubted = (num_unsure + 1) % MAX_SEARCH_INTERVAL == 0
             is_due = is_doubted if is_kept else self._is_search_due()
             searched = self._observer.search(frame) if is_due else None
@@ -240,7 +242,7 @@ class Follower:
         return found
 
     def find(self, image: Array) -> SubjectDetection | None:
-        """Return the subject in an image that need not follow the last one; it may be unsure."""
+        """Return the subject in an image that may be unrelated to the last; it may be unsure."""
         last = self._history.last
         found = last and self._observer.look_after(image, last)
         if not (found and found.is_sure):
@@ -251,7 +253,7 @@ class Follower:
         return found
 
     def follow(self, frames: Iterable[Array]) -> Iterator[SubjectDetection | None]:
-        """Yield the subject in each frame; from where a search finds it, also in those before."""
+        """Yield each frame's detection, tracking backwards from where the subject is refound."""
         skipped: list[Array] = []  # the frames without a detection since the last search
         for frame in frames:
             has_searched = self._is_search_due()
@@ -300,14 +302,14 @@ def _measure_share(mask: Array) -> float:
 
 
 def _is_settled(found: SubjectDetection, fitting: Crop) -> bool:
-    """Return whether a detection's window holds all of its mask, and is near the one that fits."""
+    """Return whether a detection's window contains its whole mask, and is close to ``fitting``."""
     is_cut = found.mask[[0, -1]].any() or found.mask[:, [0, -1]].any()
     misfit = np.abs(np.subtract(_corners(fitting), _corners(found.window))).max()
     return not is_cut and misfit <= MAX_MISFIT * found.window[2]
 
 
 def _keep_main_part(mask: Array) -> Array:
-    """Return a mask (S, S) without specks, and without a neighbour that it has caught."""
+    """Return a mask (S, S) without small or distant components, such as a neighbour."""
     count, parts, statistics, centers = cv2.connectedComponentsWithStats(mask.astype(np.uint8))
     if count <= 2:
         return mask
@@ -330,7 +332,7 @@ def _spread_centers(length: int, side: float) -> list[float]:
 
 
 def _keep_in_touch(window: Crop, size: Sequence[int]) -> Crop:
-    """Return a window that overlaps its frame, which may be smaller than the one before."""
+    """Shift a window so that it overlaps the frame, which may be smaller than the last frame."""
     left, top, width, height = window
     return (
         min(max(left, 1 - width), size[0] - 1),

@@ -1,10 +1,10 @@
-"""Choose where a teacher draws the subject next, by what its student sees in the keyframes.
+"""Choose the keyframes that the teacher segments next, from the student's detections.
 
-A *lesson* is a short span of keyframes. It begins where the student is sure of the subject, and
-leads into the frames of which it is not. A teacher draws whatever it is pointed at, so its consent
-proves nothing, and one wrong lesson would make the student surer of its mistake. Every mask must
-therefore agree with those that descend from the user's choice. Whatever else the student or the
-detector sees beside such a mask is a *rival*, which the student learns to leave alone.
+A *lesson* is a short span of keyframes. It begins at a confident detection of the student, and
+leads into frames with unsure ones. The teacher segments whatever it is prompted with, so its mask
+does not confirm the detection, and one wrong lesson would reinforce the student's mistake. Every
+mask must therefore agree with the masks that derive from the user's choice. Any other detection by
+the student or the detector in the same frame is a *rival*, which serves as a negative example.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -33,25 +33,27 @@ from zoo.tracking.finders.subjects.survey import is_same_subject, measure_overla
 from zoo.tracking.finders.subjects.tracks import MAX_LEAP
 
 SPREAD_LENGTH = 2  # keyframes of a lesson that only adds another part of the recording
-UNSURE_LENGTH = 4  # and of one that leads into an unsure stretch
+UNSURE_LENGTH = 4  # keyframes of a lesson that leads into an unsure stretch
 MAX_UNSURE_SHARE = 0.6  # of a round's keyframes
-PROMPT_GROWTH = 0.03  # of the student's box to each side, since it may lack a thin part
+PROMPT_GROWTH = 0.03  # margin on each side of the student's box, which may miss a thin part
 MIN_AGREEMENT = 0.5  # IoU of student and teacher where a lesson begins
-MAX_AREA_JUMP = 2.5  # from one keyframe to the next; after more, the teacher may have slipped
-MAX_SIZE_RATIO = 2.0  # of a new length of the subject, to the nearest that was taught
-MAX_RIVAL_OVERLAP = 0.5  # of either box within the other; with more, it may be the subject
+# Area ratio between successive keyframes; above it, the teacher may have drifted.
+MAX_AREA_JUMP = 2.5
+MAX_SIZE_RATIO = 2.0  # between a new subject length and the nearest length among the examples
+# Fraction of either box within the other; above it, a box may be the subject.
+MAX_RIVAL_OVERLAP = 0.5
 SEARCH_INTERVAL = 4  # keyframes; a search costs as much as following through a hundred
 NO_PATIENCE = 0
 
 
 @dataclass
 class Course:
-    """What a teacher has done in a recording so far.
+    """The teacher's annotations of a recording so far.
 
     Attributes:
-        examples: its masks.
-        taught: the number of the frame of each.
-        asked: the numbers of all frames that it has seen.
+        examples: the frames with the teacher's masks.
+        taught: the frame number of each example.
+        asked: the numbers of all frames that the teacher was given.
     """
 
     examples: list[Example] = field(default_factory=list)
@@ -60,11 +62,11 @@ class Course:
 
 
 class Lessons:
-    """Gives the lessons of one recording.
+    """Chooses the lessons of one recording, and runs the teacher on them.
 
     Args:
         keyframes: in the order of time.
-        max_step: frames between two of them that a subject can be followed through.
+        max_step: the largest gap between keyframes, in frames, across which a subject is tracked.
         get_segmenter: returns a ``VideoSegmenter``.
         detect: returns a detector's boxes in a keyframe.
 
@@ -87,7 +89,7 @@ class Lessons:
         self._indices = {keyframe.number: index for index, keyframe in enumerate(keyframes)}
 
     def begin(self, prompts: Sequence[Prompt], length: int) -> None:
-        """Teach up to ``length`` keyframes around the one with these points and this box."""
+        """Annotate up to ``length`` keyframes around the frame of ``prompts``."""
         start = prompts[0].frame
         earlier = list(islice(self._walk(start, -1), 1, (length + 1) // 2))
         later = list(islice(self._walk(start, 1), length - len(earlier)))
@@ -96,13 +98,13 @@ class Lessons:
         self.course.asked += [keyframe.number for keyframe in span]
 
     def assess(self, observer: Observer) -> dict[int, SubjectDetection]:
-        """Return what the student sees in the keyframes, in pixels of their images, by number."""
+        """Return the student's detections by frame number, in pixels of the keyframe images."""
         follower = Follower(observer, search_interval=SEARCH_INTERVAL)
         detections = follower.follow(each.image() for each in self.keyframes)
         return {each.number: found for each, found in zip(self.keyframes, detections) if found}
 
     def give(self, observer: Observer, count: int) -> Iterator[int]:
-        """Show the teacher ``count`` keyframes, and yield how many each lesson has taken."""
+        """Run the teacher on ``count`` keyframes, and yield the length of each lesson."""
         detections = self.assess(observer)
         sure = self._select_agreeing(detections)
         unsure = self._plan_unsure(sure, round(MAX_UNSURE_SHARE * count))
@@ -121,8 +123,8 @@ class Lessons:
     def _select_agreeing(self, detections: Mapping[int, SubjectDetection]) -> set[int]:
         """Return the keyframes with a sure detection that agrees with what has been taught.
 
-        It does if it has the colours and about the size of a taught mask, or if it continues
-        another detection that agrees. So the light and the distance may change gradually.
+        A detection agrees if it has the colours and about the size of a taught mask, or if it
+        continues another agreeing detection. Lighting and distance may thus change gradually.
         """
         taught = [
             (keyframe, Mask(example.decode_mask() > WHITE / 2, keyframe.window))
@@ -145,10 +147,10 @@ class Lessons:
         return agreeing
 
     def _choose_box(self, keyframe: Keyframe, found: SubjectDetection) -> Box | None:
-        """Return the box with which a lesson begins; None if the detection may be only a part.
+        """Return the box prompt of a lesson; None if ``found`` may be only part of the subject.
 
-        A detector's box of the same subject goes first. With the student's own, whatever it has
-        wrongly masked, such as a bicycle beside a child, would be taught to it again.
+        The detector's box of the same subject is preferred. The student's box would reinforce the
+        student's mistakes, such as masking a bicycle beside a child.
         """
         left, top, width, height = own = _scale(found.box, 1 / _measure_scale(keyframe))
         best = max(self._detect(keyframe), key=lambda box: measure_overlap(box, own), default=None)
@@ -162,7 +164,7 @@ class Lessons:
         return left - margin, top - margin, width + 2 * margin, height + 2 * margin
 
     def _plan_unsure(self, sure: set[int], count: int) -> Iterator[list[Keyframe]]:
-        """Yield spans that lead from a sure keyframe into others, up to ``count`` keyframes."""
+        """Yield spans from a sure keyframe into unsure ones, up to ``count`` keyframes in all."""
         spans = {}
         for start, direction in ((t, direction) for t in sure for direction in (1, -1)):
             span = list(islice(self._walk(start, direction), UNSURE_LENGTH))
@@ -181,7 +183,7 @@ class Lessons:
                 yield list(islice(self._walk(number, 1), SPREAD_LENGTH))
 
     def _walk(self, number: int, direction: int) -> Iterator[Keyframe]:
-        """Yield a keyframe, and those after or before it as far as they follow each other."""
+        """Yield a keyframe and its successors in ``direction``, up to the first gap or cut."""
         index = self._indices[number]
         last = self.keyframes[index]
         for keyframe in self.keyframes[index::direction]:
@@ -204,7 +206,7 @@ class Lessons:
     def _draw_agreeing(
         self, span: Sequence[Keyframe], found: SubjectDetection, box: Box
     ) -> Iterator[View]:
-        """Yield the teacher's masks from a detection on, until one may show something else."""
+        """Yield the teacher's masks of a span, until one disagrees with the previous mask."""
         last = _to_view(span[0], found)
         for view in self._draw(span, _to_prompts(span[0], found, box)):
             is_first = view[0] is span[0]
@@ -218,7 +220,7 @@ class Lessons:
             if keyframe.number in self.course.taught:
                 continue
             image, scale = keyframe.image(), _measure_scale(keyframe)
-            # The detector is slow, and has looked at the first keyframe in any case.
+            # The detector is slow, so use only the first keyframe, on which it has already run.
             boxes = [_scale(box, scale) for box in self._detect(keyframe)] if index == 0 else []
             if observer is not None:
                 boxes += [each.box for each in observer.list_candidates(image) if each.is_present]
@@ -234,7 +236,7 @@ def _to_view(keyframe: Keyframe, found: SubjectDetection) -> View:
 
 
 def _to_prompts(keyframe: Keyframe, found: SubjectDetection, box: Box) -> list[Prompt]:
-    """Return a box, and the point that lies deepest in the mask of a detection."""
+    """Return two prompts: ``box``, and the point of the mask farthest from its boundary."""
     to_frame = 1 / _measure_scale(keyframe)
     depth = cv2.distanceTransform(np.pad(found.mask, 1).astype(np.uint8), cv2.DIST_L2, 3)
     row, column = np.unravel_index(depth[1:-1, 1:-1].argmax(), found.mask.shape)
@@ -249,7 +251,7 @@ def _covers(seen: Mask, mask: Mask) -> bool:
 
 
 def _continues(earlier: View, view: View) -> bool:
-    """Return whether two neighbouring keyframes show one subject, by size, motion and look."""
+    """Return whether two neighbouring keyframes show one subject, by size, motion and colour."""
     (_, before), (_, after) = earlier, view
     step = np.linalg.norm(box_centers(after.box) - box_centers(before.box))
     return bool(
@@ -264,12 +266,12 @@ def _is_apart(box: Box, other: Box) -> bool:
 
 
 def _measure_ratio(value: float, others: Array | float) -> Array:
-    """Return the larger over the smaller, for each of the others."""
+    """Return the ratio of the larger to the smaller, for ``value`` and each of ``others``."""
     return np.asarray(np.maximum(value, others) / np.minimum(value, others))
 
 
 def _measure_scale(keyframe: Keyframe) -> float:
-    """Return the pixels of a keyframe's image for one of its frame."""
+    """Return the width of a keyframe's image divided by the width of the original frame."""
     return float(keyframe.image().shape[1] / keyframe.size[0])
 
 

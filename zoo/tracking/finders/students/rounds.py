@@ -1,7 +1,7 @@
 """Teach a student in rounds of lessons and training. An interrupted call resumes in its folder.
 
-The folder has ``round_N`` for each round. There, ``examples.npz`` marks that the lessons are given,
-and the rest is an ordinary run.
+Each round has a subfolder ``round_N``, which holds an ordinary training run. The file
+``examples.npz`` in it marks that the round's lessons are complete.
 """
 
 import json
@@ -50,11 +50,12 @@ def teach_student(
     """Return the student after its last round; None if the teacher has found nothing to teach.
 
     Args:
-        lessons: of the recording.
-        begin: gives the first lesson, which no student can choose.
+        lessons: chooses and annotates the keyframes of the recording.
+        begin: gives the first lesson, before there is a student to choose one.
         config: the name or the file of the config of one round.
-        folder: for the rounds.
-        num_rounds, frames_per_round: the teacher sees so many keyframes in each but the first.
+        folder: receives a subfolder for each round.
+        num_rounds, frames_per_round: the number of rounds, and the number of keyframes that the
+            teacher sees in each round after the first.
 
     Raises:
         KeyboardInterrupt: training was stopped, and has written its checkpoint.

@@ -17,8 +17,9 @@ from registry.runtime.progress import progress_bar, write_line
 from registry.type_aliases import Array
 from zoo.tracking.finders.students.examples import Example, make_example
 
-MAX_DIFFERENCE = 4.0  # mean grey levels between a stored crop and the frame that it was cut from
-THUMBNAIL_SIZE = 32  # at which they are compared
+# Mean grey-level difference between a stored crop and the same crop of the frame.
+MAX_DIFFERENCE = 4.0
+THUMBNAIL_SIZE = 32  # side in pixels at which the two crops are compared
 ONLY_CROPS = (
     "'{file}' is gone or has changed, so the student learns only from its crops. It may then take "
     "something else in a whole frame for its subject."
@@ -26,7 +27,7 @@ ONLY_CROPS = (
 
 
 def read_examples(store: FrameStore, points: Mapping[FrameId, Array]) -> dict[FrameId, Example]:
-    """Return the example of each of some frames that has a mask.
+    """Return an example for each frame in ``points`` that has a mask.
 
     Args:
         store: the set.
@@ -44,7 +45,7 @@ def read_examples(store: FrameStore, points: Mapping[FrameId, Array]) -> dict[Fr
 def to_example(
     store: FrameStore, place: FrameId, points: Array, frame: Array | None, is_alone: bool = False
 ) -> Example | None:
-    """Return one example, of the stored crop unless its `frame` is given; None without a mask."""
+    """Return the example of `frame`, or of the stored crop if it is None; None without a mask."""
     mask = store.subject_mask(*place, size=store.about["image_size"])
     if mask is None:
         return None
@@ -59,7 +60,7 @@ def to_example(
 def iter_originals(
     store: FrameStore, places: Sequence[FrameId]
 ) -> Iterator[tuple[FrameId, Array | None, bool]]:
-    """Yield each place, its whole frame (H, W, 3) or None, and whether it has one subject only.
+    """Yield each frame id, its whole frame (H, W, 3) or None, and whether it has one subject.
 
     A line on stderr names a recording that is gone, or is no longer what was prepared.
     """
@@ -79,7 +80,8 @@ def iter_originals(
                 frame = None
             num_missing += frame is None
             yield place, frame, is_alone
-        if is_alone and 2 * num_missing > len(own):  # or else the other animals were erased
+        # With several animals, crops differ from the frames because the others were erased.
+        if is_alone and 2 * num_missing > len(own):
             write_line(Finding("only_crops", ONLY_CROPS, file=file))
 
 
@@ -107,7 +109,7 @@ def _shows_crop(store: FrameStore, place: FrameId, frame: Array) -> bool:
 def select_sure(
     store: FrameStore, places: Sequence[FrameId], trusted: Collection[FrameId] = ()
 ) -> list[FrameId]:
-    """Return the places with a mask that is ``trusted`` or that its finder was sure of, sorted."""
+    """Return the sorted frame ids whose mask is ``trusted`` or not marked unsure by the finder."""
     unsure = {clip: store.finding(clip).get("unsure", ()) for clip, _ in places}
 
     def is_sure(clip: int, t: int) -> bool:

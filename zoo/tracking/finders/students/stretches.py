@@ -6,13 +6,14 @@ from scipy.ndimage import binary_closing, maximum_filter1d
 from registry.type_aliases import Array
 
 MIN_PRESENCE = 0.3  # below it, the subject counts as absent
-SURE_PRESENCE = 0.7  # below it, a detection is unsure; a search takes none such
-MIN_STRETCH_SECONDS = 0.2  # a shorter doubt is no stretch, and a shorter pause does not end one
-MAX_DOUBT_SECONDS = 1.0  # from a sure detection, beyond which an unsure one may be anything
+SURE_PRESENCE = 0.7  # below it, a detection is unsure, and is rejected if it comes from a search
+# Shorter unsure stretches are ignored, and shorter gaps in one are closed.
+MIN_STRETCH_SECONDS = 0.2
+MAX_DOUBT_SECONDS = 1.0  # an unsure detection is dropped if no sure one is within this time
 
 
 def drop_unsupported(presence: Array, fps: float) -> Array:
-    """Return a presence (T,) that is 0 wherever no sure detection is near in time."""
+    """Return ``presence`` (T,), set to 0 wherever no sure detection is near in time."""
     reach = round(MAX_DOUBT_SECONDS * fps)
     return np.where(maximum_filter1d(presence, 2 * reach + 1) >= SURE_PRESENCE, presence, 0)
 

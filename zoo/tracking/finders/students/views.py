@@ -1,8 +1,8 @@
-"""Draw the training images of a student from its examples.
+"""Sample the augmented training images (views) of a student from its examples.
 
-Most views show the subject as it will be followed, in other colours and before other backgrounds.
-The rest teach the student to search: they show another place of the frame at any size, above all
-what resembles the subject, or a *decoy*, which has the subject's outline but not its looks.
+Most views show the subject as it is cropped in tracking, with changed colours and backgrounds. The
+rest are negatives for the search: another part of the frame at any scale, preferably one that
+resembles the subject, or a *decoy*, which has the subject's outline but another appearance.
 """
 
 from collections.abc import Sequence
@@ -21,30 +21,30 @@ MAX_CACHE_BYTES = 256 * 2**20
 
 # Shares of the views.
 ELSEWHERE_SHARE = 0.22
-RIVAL_SHARE = 0.4  # of those, if the example has rivals
-LOOKALIKE_SHARE = 0.5  # of the rest, which show something in the subject's colours
+RIVAL_SHARE = 0.4  # of the views from elsewhere in the frame, if the example has rivals
+LOOKALIKE_SHARE = 0.5  # of the remaining views from elsewhere; these have the subject's colours
 WIDE_SHARE = 0.07  # the subject is somewhere in a wide window, as during a search
 DECOY_SHARE = 0.1
 PASTED_SHARE = 0.4  # of the subject's views, which get another background
-OCCLUDED_SHARE = 0.15  # of the same
-TURNED_SHARE = 0.25  # of those with another background; they are mirrored, and teach no points
+OCCLUDED_SHARE = 0.15  # of the subject's views
+TURNED_SHARE = 0.25  # of the pasted views; these are mirrored, and have no keypoint targets
 
-SCALE_DEVIATION = 0.13  # of the logarithm of a window's side
-SHIFT_DEVIATION = 0.07  # in sides of the window
+SCALE_DEVIATION = 0.13  # standard deviation of the logarithm of the window size
+SHIFT_DEVIATION = 0.07  # standard deviation, as a fraction of the window size
 MAX_WIDENING = 2.5
-LOOKALIKE_GRID = 96  # pixels along a frame, at least, whose colours are compared
-COLOUR_LEVELS = 8  # of each channel in that comparison
-OCCLUDER_RADII = (0.08, 0.3)  # in sides of the window
-BACKGROUND_SIDES = (0.4, 1.2)  # of the window that gives a background, in sides of the subject's
+LOOKALIKE_GRID = 96  # minimum number of pixels along a frame whose colours are compared
+COLOUR_LEVELS = 8  # histogram bins per colour channel
+OCCLUDER_RADII = (0.08, 0.3)  # as fractions of the window size
+BACKGROUND_SIDES = (0.4, 1.2)  # size of a background window, relative to the subject's window
 GAMMA_DEVIATION, GAIN_DEVIATION, TINT_DEVIATION = 0.25, 0.15, 0.05  # of their logarithms
 BLURRED_SHARE = 0.3
 BLUR_DEVIATIONS = (0.4, 1.2)  # pixels
 DECOY_TEXTURE_WEIGHTS = (0.6, 1.0)  # the rest is the subject's own shading
 RECOLOURED_SHARE = 0.4  # of the decoys; the others get the texture of some background
-COLOUR_SHIFTS = (45, 90)  # grey levels, far more than another light gives
+COLOUR_SHIFTS = (45, 90)  # grey levels, far more than a change of lighting causes
 MIN_SHOWN_SHARE = 0.6  # of the subject's area, in a view in which it counts as present
 MAX_ABSENT_SHARE = 0.1
-MIN_ALIASING_SCALE = 0.6  # a window that shrinks by more is drawn at twice the size first
+MIN_ALIASING_SCALE = 0.6  # below this scale, a window is warped at twice the size and then reduced
 UNKNOWN = -1.0  # such as the presence of a subject that is partly in a view
 
 
@@ -62,13 +62,13 @@ class _Window(NamedTuple):
 
 
 class Views:
-    """The views of some examples.
+    """Samples training views from examples.
 
     Args:
         examples: at least one.
         size: side of a view in pixels.
-        crop_scale: side of the window around the subject, in its lengths.
-        rotation: the most degrees by which a view is turned.
+        crop_scale: the size of the window around the subject, relative to the subject's length.
+        rotation: the maximum rotation of a view, in degrees.
         mirror: whether half of the views are mirrored; the points then keep their order.
     """
 
@@ -82,7 +82,7 @@ class Views:
     ) -> None:
         self.examples = examples
         self._size = size
-        # As in following, a subject that is stouter than usual gets a window by its area.
+        # As in tracking, the window of an unusually compact subject is sized by its area.
         slenderness = np.array([each.measure_slenderness() for each in examples])
         self._scales = crop_scale * np.maximum(np.median(slenderness) / slenderness, 1)
         self._rotation = np.radians(rotation)
@@ -96,7 +96,7 @@ class Views:
         return {**self.__dict__, "_cache": {}, "_cached_bytes": 0}
 
     def plain(self, index: int) -> dict[str, Any]:
-        """Return the window around the subject of an example as it is; see `draw`."""
+        """Return the view around an example's subject, without augmentation; see `draw`."""
         window = self._around_subject(index)
         return self._to_item(self._cut(index, window), index, window, presence=1.0)
 
@@ -115,7 +115,7 @@ class Views:
         if is_wide:
             window = self._widen(window, rng)
         is_pasted = rng.random() < PASTED_SHARE
-        # Before its own background, that would tell whether the subject is mirrored.
+        # Mirror only pasted subjects: the original background would reveal the mirroring.
         has_sides = is_pasted and not is_decoy and np.nansum(self.examples[index].points[:, 2]) > 0
         is_turned = has_sides and not self._mirror and rng.random() < TURNED_SHARE
         window = window._replace(is_mirrored=window.is_mirrored or is_turned)
@@ -127,7 +127,7 @@ class Views:
         if rng.random() < OCCLUDED_SHARE:
             self._occlude(view, rng)
         item = self._to_item(_degrade(view, rng), index, window, presence=float(not is_decoy))
-        if is_decoy:  # only the presence tells it from the subject
+        if is_decoy:  # only the presence target distinguishes a decoy from the subject
             item["finder_mask"][:] = NO_MASK
         if has_sides:
             item["mirrored"] = np.float32(is_turned)
@@ -151,13 +151,13 @@ class Views:
         return self._to_item(_degrade(view, rng), index, window, presence)
 
     def _choose_elsewhere(self, index: int, around: _Window, rng: np.random.Generator) -> _Window:
-        """Return a window in which a search might go wrong, given the one around the subject."""
+        """Return a hard negative window, given the window ``around`` the subject."""
         pixels, rivals = self._decode(index), self.examples[index].rivals
         if rivals and rng.random() < RIVAL_SHARE:
             box = rivals[int(rng.integers(len(rivals)))]
             return self._jitter(_Window(box_centers(box), self._scales[index] * max(box[2:])), rng)
-        # A search shows windows of up to the whole frame. Of a size that it was never shown, a
-        # student says anything, and is sure of it.
+        # Search windows range up to the whole frame. At a scale that it was not trained on, a
+        # student makes arbitrary but confident predictions.
         least, most = around.side / MAX_WIDENING, max(*pixels.shape[:2], around.side * MAX_WIDENING)
         side = least * (most / least) ** rng.random()
         if rng.random() < LOOKALIKE_SHARE:
@@ -180,7 +180,7 @@ class Views:
         return window._replace(center=window.center + shift, side=side)
 
     def _disguise(self, view: Array, rng: np.random.Generator) -> None:
-        """Give the subject of a view another surface, in place."""
+        """Recolour or retexture the subject of a view, in place."""
         image = np.ascontiguousarray(view[..., :3])
         if rng.random() < RECOLOURED_SHARE:
             surface = _recolour(image, rng)
@@ -190,7 +190,7 @@ class Views:
         view[..., :3] = _blend(image, surface, view[..., 3])
 
     def _occlude(self, view: Array, rng: np.random.Generator) -> None:
-        """Put an oval of some background before a view, in place."""
+        """Occlude a view with an ellipse of random background, in place."""
         center = rng.integers(self._size, size=2).tolist()
         radii = (self._size * rng.uniform(*OCCLUDER_RADII, 2)).astype(int).tolist()
         oval = np.zeros(view.shape[:2], np.uint8)
@@ -199,7 +199,7 @@ class Views:
         view[oval > 0, 3] = 0
 
     def _draw_background(self, rng: np.random.Generator) -> Array:
-        """Return any place (S, S, 3) of any example, without the subject."""
+        """Return a random crop (S, S, 3) of a random example, with the subject painted over."""
         index = int(rng.integers(len(self.examples)))
         center = rng.uniform(0, self._decode(index).shape[1::-1])
         side = self._around_subject(index).side * rng.uniform(*BACKGROUND_SIDES)
@@ -247,7 +247,7 @@ class Views:
 
 
 def _draw_lookalike(pixels: Array, rng: np.random.Generator) -> Array:
-    """Return a place (x, y) beside the subject of an image (h, w, 4), likelier if of its colours.
+    """Sample a background point (x, y) of an image (h, w, 4), favouring the subject's colours.
 
     Most of a frame is easy to tell from the subject, so places at random would teach little.
     This is the ratio histogram of Swain and Ballard, Color Indexing, 1991.
@@ -265,14 +265,14 @@ def _draw_lookalike(pixels: Array, rng: np.random.Generator) -> Array:
 
 
 def _blend(behind: Array, before: Array, opacity: Array) -> Array:
-    """Return one image (S, S, 3) uint8 before another, given its opacity (S, S) up to 255."""
+    """Alpha-blend ``before`` over ``behind``, both (S, S, 3) uint8; ``opacity`` (S, S) to 255."""
     weights = opacity.astype(np.float32) / WHITE
     before, behind = np.ascontiguousarray(before), np.ascontiguousarray(behind)
     return np.asarray(cv2.blendLinear(before, behind, weights, 1 - weights))
 
 
 def _tint(view: Array, rng: np.random.Generator) -> Array:
-    """Return the image (S, S, 3) uint8 of a view in another light."""
+    """Return the image (S, S, 3) uint8 of a view with random gamma, gain and tint."""
     levels = np.linspace(0, 1, WHITE + 1)[:, None] ** np.exp(rng.normal(0, GAMMA_DEVIATION))
     gains = np.exp(rng.normal(0, GAIN_DEVIATION) + rng.normal(0, TINT_DEVIATION, 3))
     table = np.rint(WHITE * (gains * levels).clip(0, 1)).astype(np.uint8)
@@ -287,7 +287,7 @@ def _recolour(image: Array, rng: np.random.Generator) -> Array:
 
 
 def _degrade(view: Array, rng: np.random.Generator) -> Array:
-    """Return a view in another light, and perhaps as blurred as a small or a fast subject is."""
+    """Return a view with colour jitter and random blur, as of a small or fast subject."""
     image = _tint(view, rng)
     if rng.random() < BLURRED_SHARE:
         image = cv2.GaussianBlur(image, (0, 0), rng.uniform(*BLUR_DEVIATIONS))

@@ -1,1 +1,1 @@
-"""Find the subject of a recording once: what all finders share, and the steps of those here."""
+"""Find the subject of a recording: the steps of the built-in finders, and what all share."""

@@ -1,4 +1,4 @@
-"""Tell by its colours whether a mask shows the subject that other masks have shown."""
+"""Re-identify a subject by comparing the colour histograms of masks."""
 
 from collections.abc import Sequence
 
@@ -15,20 +15,20 @@ View = tuple[Keyframe, Mask]
 VIEW_SIZE = (32, 64)  # pixels to which a subject's box is resized
 NUM_STRIPES = 2  # from top to bottom, so that a shirt does not pass for trousers
 COLOUR_BINS = (4, 16, 16)  # of CIELAB; few for lightness, which changes with the light
-MIN_SIMILARITY = 0.85  # one subject mostly has more from two sides, and different ones have less
-RIVAL_MARGIN = 0.1  # by which the subject must be more like itself than any other subject is
+MIN_SIMILARITY = 0.85  # two views of one subject mostly score higher, and different subjects lower
+RIVAL_MARGIN = 0.1  # a match must exceed the similarity of every rival by this margin
 
 
 class Appearance:
-    """What a subject looks like.
+    """The colour model of a subject.
 
     Args:
-        views: of the subject itself; at least one.
-        rivals: views of others that were seen beside it.
+        views: keyframes with masks of the subject; at least one.
+        rivals: views of other subjects that were seen beside the subject.
 
     Attributes:
-        min_similarity: what `compare` gives at least for the same subject. It is above 1 if a
-            rival looks the same, so that neither is taken for the other.
+        min_similarity: the threshold on `compare` for a match. It is above 1 if a rival looks the
+            same, so that neither is mistaken for the other.
     """
 
     def __init__(self, views: Sequence[View], rivals: Sequence[View] = ()) -> None:
@@ -37,7 +37,7 @@ class Appearance:
         self.min_similarity = max([MIN_SIMILARITY, *limits])
 
     def compare(self, view: View) -> float:
-        """Return the Bhattacharyya coefficient of a view and the subject's nearest, from 0 to 1."""
+        """Return the highest Bhattacharyya coefficient, 0 to 1, with any view of the subject."""
         return float(np.sqrt(self._histograms * _measure_colours(view)).sum(axis=1).max())
 
     def matches(self, view: View) -> bool:

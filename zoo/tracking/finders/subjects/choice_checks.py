@@ -1,4 +1,4 @@
-"""Say where a finder's subject is not surely the one that a user has chosen, or a model learned."""
+"""Warn where the found subject may not be the one that the user chose or the model learned."""
 
 from collections.abc import Sequence
 
@@ -11,14 +11,14 @@ from registry.subject_selection import Selection
 from registry.subjects import UNKNOWN, SubjectTrack
 from zoo.tracking.finders.motion.crop_notes import format_frames
 
-MIN_LOST_SECONDS = 0.3  # in all; less is no more than the distance between two keyframes
+MIN_LOST_SECONDS = 0.3  # in total; a shorter loss is within the interval between two keyframes
 CHOOSE_HINT = (
     "Choose the subject with --subject NUMBER, or with --subject LEFT,TOP,WIDTH,HEIGHT@FRAME."
 )
 
 
 def describe_lost(tracks: Sequence[SubjectTrack], recording: Recording) -> list[Finding]:
-    """Return a warning for each chosen subject that some frames lack, since it may be in them."""
+    """Return a warning for each chosen subject that is not found in some frames."""
     selection = recording.selection
     if not (selection and tracks) or analyze(recording).camera.takes_photographs:
         return []
@@ -47,7 +47,7 @@ def describe_lost(tracks: Sequence[SubjectTrack], recording: Recording) -> list[
 
 
 def describe_unlearned(tracks: Sequence[SubjectTrack], selection: Selection) -> list[Finding]:
-    """Return a warning if the tracks are of another class than a model's, or if no class tells."""
+    """Return a warning if the tracks' class differs from the learned one, or is unknown."""
     if selection:
         return []
     learned = selection.learned_labels

@@ -12,16 +12,19 @@ from registry.type_aliases import Array
 from zoo.tracking.finders.subjects.keyframes import Keyframe
 from zoo.tracking.finders.subjects.patch_classifier import PatchClassifier
 
-FULL_ATTENTION = 4.0  # times the mean; more counts no more
-SEED_SCORE = 0.3  # of the subject's typical score, from which a patch is labelled as subject
-MIN_SCORE = 0.35  # the same for belonging to a region
-MIN_PEAK = 0.55  # the same, which a region must reach somewhere
+FULL_ATTENTION = 4.0  # attention saturates at this multiple of the mean
+# Minimum score of a patch labelled as subject, relative to the subject's typical score.
+SEED_SCORE = 0.3
+MIN_SCORE = 0.35  # minimum relative score of a patch in a region
+MIN_PEAK = 0.55  # minimum relative score of a region's best patch
 MAX_SCORE = 1.2
-# Correlations of the motion with what the features predict of it. Water and parallax stay low.
+# Correlation of measured and predicted motion that gives a trust of 0 and of 1. It is low for water
+# and parallax.
 MOTION_CORRELATIONS = (0.5, 0.75)
-MIN_AGREEMENT = 0.25  # of motion and attention, which otherwise point at different things
+MIN_AGREEMENT = 0.25  # minimum overlap of motion and attention; below it, motion is ignored
 MIN_MOTION_SCORE = 0.03  # so that a part at rest is not lost altogether
-MIN_PART_WEIGHT = 0.15  # of the best region, for a neighbouring one to be another part of it
+# Minimum weight of a neighbouring region that is merged, relative to the best region.
+MIN_PART_WEIGHT = 0.15
 MAX_PART_GAP = 0.25  # of the subject's length
 # The weight of a region far from the subject's last place, without and with a prompt.
 FAR_WEIGHT, PROMPTED_FAR_WEIGHT = 0.15, 0.01
@@ -33,8 +36,8 @@ class CoarseMasks(NamedTuple):
 
     Attributes:
         scores: (h, w) for each, about 1 on the subject, and 0 beyond its region.
-        motion: from 0 to 1, how clearly it moves against the background.
-        salience: how many times as much attention its patches get as the others.
+        motion: from 0 to 1, how clearly the subject moves against the background.
+        salience: the mean attention on the subject's patches, divided by that on the others.
     """
 
     scores: list[Array]
@@ -64,7 +67,7 @@ def find_coarse_masks(
         if (scores[anchor][region] > MIN_SCORE).mean() < 0.5:  # the user wants something else
             labels = [region if i == anchor else None for i in range(len(keyframes))]
             scores = _normalize(classifier.fit(labels))
-    # Once more, with the other regions as counterexamples, which tells similar subjects apart.
+    # Refit with the other regions as negatives, to tell similar subjects apart.
     chosen = _follow_regions(scores, keyframes, anchor, region)
     labels = [each > 0.5 for each in chosen]
     if anchor is not None and region is not None:
@@ -78,20 +81,20 @@ def find_coarse_masks(
 
 
 def _normalize(maps: Sequence[Array]) -> list[Array]:
-    """Scale maps so that the subject has about 1, also if many of them lack it."""
+    """Scale maps so that the subject scores about 1, even if many maps do not show it."""
     peak = max(_typical_peak(maps), 1e-6)
     return [np.clip(each / peak, 0, MAX_SCORE) for each in maps]
 
 
 def _typical_peak(maps: Sequence[Array]) -> float:
-    """Return the level of the highest few patches, in the maps that have the higher ones."""
+    """Return the 70th percentile, over the maps, of each map's near-maximum score."""
     return float(np.percentile([np.percentile(each, 99.2) for each in maps], 70))
 
 
 def _score_motion(
     classifier: PatchClassifier, keyframes: Sequence[Keyframe], salient: Sequence[Array]
 ) -> tuple[list[Array], float]:
-    """Return how much each patch looks like what moves, and how far to trust that, from 0 to 1."""
+    """Return each patch's motion as predicted from its features, and the trust in it, 0 to 1."""
     labels = [
         None
         if keyframe.moving is None
@@ -117,9 +120,10 @@ def _prompted_region(
     prompt: Prompt,
     cues: Sequence[Array],
 ) -> Array:
-    """Return the patches (h, w) bool of what the user means.
+    """Return the patches (h, w) bool that a prompt selects.
 
-    A point is only on one part, so it chooses a region of the first cue that covers it.
+    A point marks only one part of the subject, so it selects the connected region around it in the
+    first of ``cues`` that covers it.
     """
     height, width = cues[0].shape
     x, y = prompt.center
@@ -147,8 +151,8 @@ def _follow_regions(
     Args:
         scores: (h, w) for each keyframe.
         keyframes: all of them.
-        anchor, region: a keyframe, and the subject's patches in it. Any other shot begins where
-            the scores are highest.
+        anchor, region: the index of the prompted keyframe, and the subject's patches in it. Any
+            other shot starts from the keyframe with the highest scores.
     """
     chosen = [np.zeros_like(each) for each in scores]
     far_weight = FAR_WEIGHT if anchor is None else PROMPTED_FAR_WEIGHT
@@ -168,7 +172,7 @@ def _follow_regions(
 
 
 def _choose_region(scores: Array, previous: Array | None, far_weight: float) -> Array:
-    """Return the scores of the best region and its parts; near those patches, if there are any."""
+    """Return the scores of the best region and its parts, preferring regions near ``previous``."""
     count, labels = cv2.connectedComponents((scores > MIN_SCORE).astype(np.uint8))
     regions = [labels == label for label in range(1, count)]
     regions = [region for region in regions if scores[region].max() > MIN_PEAK]

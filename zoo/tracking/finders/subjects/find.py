@@ -1,4 +1,4 @@
-"""Run a subject finder on a recording, and complete its answer. All commands go through here."""
+"""Run a subject finder on a recording, and validate and complete its result, for all commands."""
 
 import contextlib
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -52,7 +52,7 @@ PROMPT_TOLERANCE = 0.1  # of a subject's length, by which a point may lie beside
 MIN_PROMPT_SHARE = 0.1  # of the user's box, which the subject must fill
 MIN_SHARE_IN_BOX = 0.6  # of the subject's box, which must lie within the user's
 MIN_FILL = 0.35  # of the user's box, which must lie within the subject's
-PROMPT_SIZE = (32, 32)  # pixels at which a mask is compared with either
+PROMPT_SIZE = (32, 32)  # pixels at which a mask is compared with a point or a box
 MIN_REPORTED_ABSENCE = 0.02  # of the frames
 
 
@@ -212,7 +212,7 @@ def _ask_for_each(finder: SubjectFinder, recording: Recording) -> Subjects:
 
 
 def _doubt_prompt(tracks: list[SubjectTrack], prompt: Prompt) -> str:
-    """Return how the subject contradicts a prompt; nothing if it does not."""
+    """Return how the found subject contradicts a prompt; an empty string if it does not."""
     what = f"what was found in frame {prompt.frame}"
     track = next((each for each in tracks if _meets_prompt([each], prompt)), None)
     if track is None:
@@ -228,13 +228,14 @@ def _doubt_prompt(tracks: list[SubjectTrack], prompt: Prompt) -> str:
 def locate_subject(
     finder: SubjectFinder, found: Subjects, picture: Array, labels: Sequence[str] = ()
 ) -> Box | None:
-    """Return the box of the subject in a picture (H, W, 3), given that of a recording.
+    """Return the subject's box in a picture (H, W, 3), given the subjects ``found`` in a video.
 
     A subject of one of the classes in `labels` is preferred.
     """
     if found.locate is not None:
         return found.locate(picture)
-    candidates = getattr(finder, "candidates", ())  # of one that chooses, as detectors/auto does
+    # The finders among which one such as detectors/auto chooses.
+    candidates = getattr(finder, "candidates", ())
     finder = next((each for each in candidates if finder_name(each) == found.finder), finder)
     selection = Selection(learned_labels=tuple(labels))
     with open_search(Recording.of_images([picture], fps=1.0), selection=selection) as recording:
@@ -243,7 +244,7 @@ def locate_subject(
 
 
 def finder_config(finder: str | Mapping[str, Any]) -> dict[str, Any]:
-    """Return the config of a finder, given that or its name; ``detectors/`` may be left out."""
+    """Return a finder's config, given a config or a name; ``detectors/`` may be left out."""
     if isinstance(finder, Mapping):
         return dict(finder)
     name = str(finder)
@@ -274,7 +275,7 @@ def describe_camera(camera: Camera) -> list[str]:
 def describe_absence(
     tracks: Sequence[SubjectTrack], num_frames: int, always: bool, skipped: Collection[int] = ()
 ) -> list[str]:
-    """Return a note on the frames that no track covers; on few of them only if `always`.
+    """Return a note on the frames that no track covers; if they are few, only with `always`.
 
     It leaves out the `skipped` frames, in which no subject was looked for.
     """

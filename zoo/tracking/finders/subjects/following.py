@@ -1,7 +1,7 @@
-"""Follow one subject through the keyframes of a shot, with a segmenter that looks from close by.
+"""Track one subject through the keyframes of a shot, by segmenting a crop around it.
 
-The segmenter gets a window around the subject's last place, so that its few pixels suffice for legs
-and tails, and so that it cannot pass to a similar subject far away.
+The segmenter gets a window around the subject's last position. Its low input resolution then
+suffices for legs and tails, and it cannot jump to a similar subject far away.
 """
 
 from collections.abc import Iterator, Sequence
@@ -15,14 +15,14 @@ from registry.subjects import Box, Mask, Prompt
 from registry.type_aliases import Array
 from zoo.tracking.finders.subjects.keyframes import Keyframe
 
-# Around the subject's last box, in its lengths.
+# Margins around the subject's last box, relative to the subject's length.
 MARGIN = 0.2
-WIDE_MARGIN = 0.5  # if it reaches the edge of that window
-SEARCH_MARGIN = 1.0  # if it is not in it
-FIRST_MARGIN = 4.0  # if it is not there either, right after its prompt
+WIDE_MARGIN = 0.5  # if the mask touches the edge of the window
+SEARCH_MARGIN = 1.0  # if the subject is not found in the window
+FIRST_MARGIN = 4.0  # if SEARCH_MARGIN fails too, in the first keyframe after the prompt
 PROMPT_MARGIN = 0.05  # around a prompt's box, beyond which nothing belongs to the subject
 MIN_LENGTH = 0.1  # of the frame's shorter side; a smaller subject gets the margins of this length
-MAX_WIDENINGS = 3  # a window that has caught only the heel of a runner is too small once more
+MAX_WIDENINGS = 3  # one widening is not enough if the window held only a runner's heel
 STABILITY_OFFSET = 2.0  # of the logits
 MASK_SIZE = 256
 MIN_LOGIT = -1.0  # below 0, since thin parts are drawn with less confidence
@@ -35,8 +35,8 @@ def follow_subject(
 
     Args:
         segmenter: a ``VideoSegmenter``.
-        keyframes: consecutive ones of one shot.
-        prompts: points and at most one box, all in one of these.
+        keyframes: consecutive keyframes of one shot.
+        prompts: points and at most one box, all in the same keyframe.
         patience: frames for which a lost subject is looked for.
     """
     anchor = next(i for i, each in enumerate(keyframes) if each.number == prompts[0].frame)
@@ -55,7 +55,8 @@ def follow_subject(
             mask = _find_near(segmenter, keyframe, expected, step, is_lost)
             yield keyframe.number, mask
             is_lost = mask is None
-            if mask is not None:  # otherwise the memory keeps its last sights of the subject
+            # Otherwise the segmenter's memory keeps the last frames with the subject.
+            if mask is not None:
                 expected = _extrapolate(last, mask.box)
                 last = mask.box
                 last_number = keyframe.number
@@ -72,7 +73,7 @@ def measure_stability(segmenter: Any, keyframe: Keyframe, box: Box) -> float:
 
 
 def segment_box(segmenter: Any, keyframe: Keyframe, box: Box) -> Mask | None:
-    """Return the mask of what a box in a keyframe is around; None if there is nothing."""
+    """Return the mask of the object in ``box``; None if the segmenter finds none."""
     return _to_mask(*_start(segmenter, keyframe, [Prompt(box, keyframe.number)]))
 
 
@@ -113,7 +114,7 @@ def _find_near(
 
 
 def _extrapolate(earlier: Box, box: Box) -> Box:
-    """Return a box that is stretched to where the subject goes if it keeps its speed."""
+    """Return ``box`` extended to the subject's next position, assuming constant velocity."""
     shift = box_centers(box) - box_centers(earlier)
     return tuple(np.add(box, [*shift.clip(max=0), *np.abs(shift)]).tolist())
 
@@ -133,7 +134,7 @@ def _to_mask(logits: Array, window: Box) -> Mask | None:
 
 
 def _is_cut_off(mask: Mask, keyframe: Keyframe) -> bool:
-    """Return whether a mask touches a side of its window beyond which the picture goes on."""
+    """Return whether a mask touches an edge of its window that is not an edge of the picture."""
     pixels = mask.pixels
     left, top, width, height = mask.window
     sides = pixels[:, 0], pixels[0], pixels[:, -1], pixels[-1]

@@ -19,7 +19,7 @@ from zoo.tracking.finders.subjects.find import ONLY_ONE, find_subjects, open_sea
 def find_in_region(
     finder: SubjectFinder, recording: Recording, crop_scale: float, region: Region
 ) -> tuple[Subjects, int]:
-    """Return the subjects of a region, at most its number in each frame; and the number of frames.
+    """Return a region's subjects, at most ``region.animals`` at a time, and the frame count.
 
     Boxes and masks are in pixels of the whole frame.
     """

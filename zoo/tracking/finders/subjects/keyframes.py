@@ -24,8 +24,9 @@ MOTION_SECONDS = 0.04  # between the frames whose optical flow shows what moves
 FLOW_SIZE = 320  # pixels of the longer side
 FLOW_STRIDE = 8  # pixels between the vectors to which the camera's motion is fitted
 MIN_MOTION = 0.15  # pixels; less may be noise
-MOTION_OVER_MEDIAN = 3.0  # what moves has at least so many times the background's error
-MOTION_OF_FASTEST = 0.25  # and this share of the speed of the fastest pixels
+MOTION_OVER_MEDIAN = 3.0  # a moving pixel has at least this multiple of the median residual flow
+# A moving pixel also has at least this fraction of the fastest pixels' speed.
+MOTION_OF_FASTEST = 0.25
 
 
 @dataclass(slots=True)
@@ -33,13 +34,13 @@ class Keyframe:
     """One frame, shrunk to the working size and compressed.
 
     Attributes:
-        number: in the recording.
-        shot: the frames between the cuts around it.
+        number: the frame's index in the recording.
+        shot: the range of frames between the surrounding cuts.
         size: (width, height) of the original.
         encoded: the image as a JPEG file.
         moving: (h, w) uint8, 255 where something moves against the background; None if there is
             no neighbouring frame.
-        picture: the box within the frame's bars; None unless the camera moves.
+        picture: the box inside the frame's letterbox bars; None unless the camera moves.
     """
 
     number: int
@@ -82,9 +83,9 @@ def read_keyframes(
 
     Args:
         recording: the frames to choose from.
-        interval: seconds between them, in a short recording.
-        max_interval: the same in a long one.
-        count: return only so many of them, by `sample_evenly`.
+        interval: seconds between keyframes in a short recording.
+        max_interval: the maximum seconds between keyframes in a long recording.
+        count: if given, return only this many keyframes, chosen by `sample_evenly`.
     """
     sparse = min(recording.num_frames / MAX_DENSE_KEYFRAMES, max_interval * recording.fps)
     step = max(round(interval * recording.fps), sparse, 1)
@@ -99,7 +100,7 @@ def read_keyframes(
 def read_chosen(
     recording: Recording, numbers: Collection[int], with_motion: Collection[int]
 ) -> list[Keyframe]:
-    """Return the frames with these numbers in one pass, and what moves in some of them."""
+    """Read the frames ``numbers`` in one pass, with motion masks for those in ``with_motion``."""
     analysis = analyze(recording)
     is_video = not analysis.camera.takes_photographs
     pending = deque(_list_compared(recording, t) for t in sorted(with_motion) if is_video)
@@ -110,7 +111,8 @@ def read_chosen(
         if t in numbers:
             encoded = cv2.imencode(".jpg", shrink(frame), (cv2.IMWRITE_JPEG_QUALITY, 95))[1]
             keyframes[t] = Keyframe(t, analysis.get_shot(t), frame.shape[1::-1], encoded)
-            if is_video and analysis.camera.moves:  # or else its bars may be a plain wall
+            # With a static camera, apparent bars may be a plain wall.
+            if is_video and analysis.camera.moves:
                 keyframes[t].picture = analysis.picture_box
         if t in compared:
             small[t] = downscale(frame)
@@ -132,7 +134,7 @@ def shrink(frame: Array) -> Array:
 
 
 def _list_compared(recording: Recording, number: int) -> tuple[int, list[int]]:
-    """Return a frame's number, and the frame that it repeats or is, before its neighbours."""
+    """Return ``number``, and the frames for its flow: itself or its original, then neighbours."""
     analysis = analyze(recording)
     numbers = analysis.distinct_frames  # the indices below count these
     distance = MOTION_SECONDS * recording.fps * len(numbers) / max(recording.num_frames, 1)
@@ -145,7 +147,7 @@ def _list_compared(recording: Recording, number: int) -> tuple[int, list[int]]:
 def _find_moving_within(
     picture: tuple[slice, slice], frame: Array, neighbours: Sequence[Array]
 ) -> Array:
-    """Return `_find_moving` of the picture, with bars in which nothing moves."""
+    """Apply `_find_moving` inside ``picture``; the letterbox bars get no motion."""
     inside = frame[picture]
     moving = _find_moving(inside, [each[picture] for each in neighbours])
     if inside.shape == frame.shape:
@@ -156,7 +158,7 @@ def _find_moving_within(
 
 
 def _find_moving(frame: Array, neighbours: Sequence[Array]) -> Array:
-    """Return 255 where a frame moves otherwise than the camera explains, to both neighbours."""
+    """Return 255 where the flow to both neighbours differs from the camera's motion."""
     scale = FLOW_SIZE / max(frame.shape[:2])
     size = [max(round(scale * side), 4 * FLOW_STRIDE) for side in frame.shape[1::-1]]
     gray, *others = (
@@ -169,7 +171,7 @@ def _find_moving(frame: Array, neighbours: Sequence[Array]) -> Array:
 
 
 def _unexplained_speed(flow: Array) -> Array:
-    """Return the length (h, w) of what remains of a flow after the best homography."""
+    """Return the magnitude (h, w) of the residual flow after fitting a homography."""
     grid = pixel_grid(flow.shape)
     moved = grid + flow
     sparse = slice(FLOW_STRIDE // 2, None, FLOW_STRIDE)

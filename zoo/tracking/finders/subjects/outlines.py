@@ -1,4 +1,4 @@
-"""From the coarse masks of keyframes to outlines: look closer, and then snap to the colours."""
+"""Refine coarse keyframe masks: classify the patches of a crop, then snap to colour edges."""
 
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -15,11 +15,11 @@ from zoo.tracking.finders.subjects.keyframes import Keyframe
 from zoo.tracking.finders.subjects.patch_classifier import PatchClassifier
 
 NUM_CLOSE_PATCHES = 400
-MARGIN = 0.18  # of the subject's length, on each side of a close look
-MIN_MARGIN = 0.016  # of the frame's longer side, in addition
-FULL_ATTENTION = 2.0  # times the mean, in a close look
+MARGIN = 0.18  # crop margin on each side, relative to the subject's length
+MIN_MARGIN = 0.016  # additional margin, relative to the frame's longer side
+FULL_ATTENTION = 2.0  # attention in a crop saturates at this multiple of the mean
 UNATTENDED_WEIGHT = 0.3  # of a patch that looks like the subject, but draws no attention
-OUTLINE_SIZE = 256  # pixels of the longer side of a close look, when its outline is drawn
+OUTLINE_SIZE = 256  # longer side of a crop in pixels, for GrabCut
 # The scores from which a pixel may be the subject, probably is, and surely is.
 MAYBE, PROBABLY, SURELY = 0.15, 0.5, 0.85
 MIN_PIECE = 0.05  # of the largest piece of a mask; smaller ones are dropped
@@ -36,8 +36,8 @@ def draw_outlines(
     Args:
         backbone: an ``AttendingBackbone``.
         keyframes: all of them.
-        coarse: the scores of their patches.
-        redraw: makes an outline of the smooth scores of a close look, as `snap_to_colours` does.
+        coarse: the patch scores of each keyframe.
+        redraw: turns a crop and its upsampled scores into a mask, as `snap_to_colours` does.
     """
     windows = {
         index: window
@@ -85,7 +85,7 @@ def snap_to_colours(image: Array, scores: Array) -> Array:
 
 
 def _place_window(keyframe: Keyframe, scores: Array) -> Box | None:
-    """Return the box of a close look at the subject, within the frame."""
+    """Return the crop box around the subject, clipped to the frame; None without a subject."""
     box = mask_box(scores > 0, keyframe.window)
     if box is None:
         return None
@@ -104,7 +104,7 @@ def _cut(keyframe: Keyframe, window: Box) -> Array:
 
 
 def _label_patches(scores: Array, keyframe: Keyframe, window: Box, shape: Sequence[int]) -> Array:
-    """Return the share of each patch of a close look that the coarse mask covers."""
+    """Return the fraction of each patch of a crop that the coarse mask covers."""
     height, width = shape
     padded = np.pad(scores, 1, mode="edge")  # a subject may touch the border
     patch_x, patch_y = np.divide(keyframe.size, scores.shape[::-1])
@@ -114,7 +114,7 @@ def _label_patches(scores: Array, keyframe: Keyframe, window: Box, shape: Sequen
 
 
 def _score_patches(classifier: PatchClassifier, labels: Sequence[Array]) -> list[Array]:
-    """Return scores that are 1 on the subject; attention keeps out its shadow and its halo."""
+    """Return scores that are 1 on the subject; attention suppresses its shadow and its halo."""
     attended = [np.minimum(each / FULL_ATTENTION, 1) for each in classifier.attention]
     alike, salient = (_scale_to_one(classifier.fit(each), labels) for each in (labels, attended))
     weights = (UNATTENDED_WEIGHT + (1 - UNATTENDED_WEIGHT) * each.clip(0, 1) for each in salient)

@@ -16,19 +16,19 @@ from registry.type_aliases import Array
 
 NUM_COMPONENTS = 96
 NUM_COMPONENT_IMAGES = 24  # to which the principal components are fitted
-RIDGE = 3e-3  # of features of length 1
+RIDGE = 3e-3  # regularization weight, for features of unit norm
 MAX_ASPECT = 4.0  # a more oblong image is squeezed
 
 
 class PatchClassifier:
-    """The features of some images' patches, and ridge regressions on them.
+    """Ridge regression on the patch features of a set of images.
 
     A label that is wrong in some places is outvoted by the other patches that look alike.
 
     Args:
         backbone: an ``AttendingBackbone``.
-        images: each returns an image (H, W, 3) uint8 RGB.
-        num_patches: about so many are made of each image.
+        images: functions that each return an image (H, W, 3) uint8 RGB.
+        num_patches: the approximate number of patches per image.
         description: for the progress bar.
 
     Attributes:
@@ -86,7 +86,7 @@ class PatchClassifier:
         return np.asarray((features @ features[row, column]).numpy())
 
     def _rows(self, index: int) -> Tensor:
-        """Return an image's features with a constant, which takes the regression's offset."""
+        """Return an image's features with a column of ones, for the regression's bias."""
         return F.pad(self._features[index].float(), (0, 1), value=1.0)
 
 

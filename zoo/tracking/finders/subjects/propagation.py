@@ -1,4 +1,4 @@
-"""Carry the masks of keyframes to the frames between them, along the optical flow."""
+"""Propagate the masks of keyframes to the frames between them by optical flow."""
 
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice, pairwise
@@ -25,8 +25,8 @@ from zoo.tracking.finders.subjects.keyframes import Keyframe, shrink
 from zoo.tracking.finders.subjects.tracks import find_leaps
 
 VIEW_SIZE = 192  # pixels of the square around the subject, in which the flow is estimated
-VIEW_SCALE = 1.4  # its side, in lengths of the subject
-FINE_LEVEL = 0.45  # of a blurred mask; at a half, its thin parts would vanish
+VIEW_SCALE = 1.4  # side of that square, relative to the subject's length
+FINE_LEVEL = 0.45  # threshold on a blurred mask; at 0.5, thin parts would vanish
 MAX_MISMATCH = 12.0  # grey levels; a mask counts less where its image has changed by more
 
 
@@ -104,7 +104,7 @@ def _cut_view(image: Array, size: tuple[int, int], window: Array) -> Array:
 def _carry(
     mask: Mask, window: Array, views: Sequence[Array], flow: Callable[[Array, Array], Array]
 ) -> Iterator[tuple[Array, Array]]:
-    """Yield the mask of the first view in each later one, and how well each pixel has followed."""
+    """Yield the first view's mask warped to each later view, with a confidence per pixel."""
     soft = move_window(mask.pixels, mask.window, window.tolist(), (VIEW_SIZE, VIEW_SIZE))
     carried = np.stack((soft, views[0].astype(np.float32)))
     grid = pixel_grid(soft.shape)

@@ -27,9 +27,10 @@ MAX_CHANGED_CELLS = 0.35
 CUT_PERCENTILE = 85
 NUM_COMPARED_FRAMES = 16
 MIN_EDGE_PIXELS = 0.01  # of a frame; with fewer, it is blank
-MIN_COLOUR = 2.0  # grey levels by which the hue varies over a frame; a lab's camera has none
-# Lengths of what moves before a static camera, as shares of the frame's shorter side.
-SMALL_LENGTH = 0.3  # below it, no network is asked
+# Minimum variation of hue over a colour frame, in grey levels; lab cameras have none.
+MIN_COLOUR = 2.0
+# Lengths of moving subjects under a static camera, as fractions of the frame's shorter side.
+SMALL_LENGTH = 0.3  # below it, no network is run
 LARGE_LENGTH = 0.7  # above it, a subject hides its own background
 MAX_TRACKS_PER_SECOND = 2  # more may be fragments of one body, such as a speaker's hands
 LENGTH_PERCENTILE = 90
@@ -46,10 +47,11 @@ def route(
 
     Args:
         recording: with the user's selection.
-        motion: for a static camera. It is asked first, since it needs no network.
-        features: for the rest, if there is no `tracked`, and for a laboratory where `motion` fails.
+        motion: the finder for a static camera. It runs first, since it needs no network.
+        features: the finder for all other recordings if `tracked` is None, and for laboratory
+            recordings on which `motion` fails.
         tracked: a ``detectors/tracked``, for everything but a laboratory's recordings.
-        student: a ``detectors/student``, which takes the long ones among these if it can.
+        student: a ``detectors/student``, which is tried before `tracked` on long recordings.
     """
     is_told = recording.prompt is not None or recording.selection.labels
     is_static = not is_told and (_is_tiny(recording) or _has_one_background(recording))
@@ -72,7 +74,7 @@ def route(
 
 
 def _improve(static: Subjects | None, features: SubjectFinder, recording: Recording) -> Subjects:
-    """Return the answer for a static camera if it is sure, and otherwise ask the other finder."""
+    """Return the motion finder's result ``static`` if it is confident; else run ``features``."""
     if static is not None:
         codes = [note.code for note in static.notes if isinstance(note, Finding)]
         is_sure = not static.doubt and (NOTHING_MOVES.code not in codes or _is_blank(recording))
@@ -84,7 +86,7 @@ def _improve(static: Subjects | None, features: SubjectFinder, recording: Record
 
 
 def _keeps_static(static: Subjects, recording: Recording, survey: Survey, tracked: Any) -> bool:
-    """Return whether the answer for a static camera stands, by a few keyframes.
+    """Return whether to keep the motion finder's result ``static``, judging by a few keyframes.
 
     All keyframes of an hour in a laboratory would take gigabytes.
     """
@@ -101,12 +103,13 @@ def _keeps_static(static: Subjects, recording: Recording, survey: Survey, tracke
         return True
     if static.tracks:
         return not survey.knows_subject(sample)
-    # Over a plain floor, a panning camera looks static, and motion then has no answer to lose.
+    # Over a plain floor, a panning camera looks static. Without motion tracks, one detection
+    # suffices.
     return not survey.knows_subject(sample, share=0)
 
 
 def _list_learned(recording: Recording) -> list[str]:
-    """Return the detector's classes that a model has learned, unless the user has chosen."""
+    """Return the detector classes that the model was trained on; none if the user has chosen."""
     selection = recording.selection
     return [] if selection else [each for each in selection.learned_labels if each != UNKNOWN]
 
@@ -137,7 +140,7 @@ def _is_monochrome(recording: Recording) -> bool:
 
 
 def _ask(finder: SubjectFinder, recording: Recording) -> Subjects:
-    if finder_name(finder) != MOTION_FINDER:  # any other may load one
+    if finder_name(finder) != MOTION_FINDER:  # any other finder may load a network
         announce_network()
     found = finder.find(recording)
     return replace(found, finder=found.finder or finder_name(finder))

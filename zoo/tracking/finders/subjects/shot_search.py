@@ -20,7 +20,7 @@ from zoo.tracking.finders.subjects.survey import NUM_FRAMES, Survey, is_same_sub
 PATIENCE_SECONDS = 1.5  # for which a lost subject is awaited near its last place
 MIN_SEARCHED_SECONDS = 1.0  # a shorter absence is not searched with the detector
 MAX_SURVEYED_SECONDS = 20.0  # a longer one is searched in pieces, so that no visit is missed
-MAX_COMPARED = 4  # subjects of a keyframe, whose looks are compared with those of a lost one
+MAX_COMPARED = 4  # candidates per keyframe whose appearance is compared with a lost subject's
 
 # Returns the box of a lost subject in one of some keyframes, if it is there.
 FindAgain = Callable[[Sequence[Keyframe]], Prompt | None]
@@ -33,13 +33,13 @@ class ShotSearch:
         recording: with the user's selection.
         survey: names the subjects.
         segmenter: a ``VideoSegmenter``, which follows them.
-        advance: is called once for each keyframe that is done.
+        advance: a callback that is called once for each finished keyframe.
 
     Attributes:
         masks: by subject, and then by the number of a keyframe.
-        candidates: those of all shots.
-        taken: by subject, what it is in each shot.
-        restarts: by subject, the frames at which it may be another than before.
+        candidates: the candidate subjects of all shots.
+        taken: by subject, the candidate chosen in each shot.
+        restarts: by subject, the frames at which its identity may have changed.
         rival_frames: frames in which a model's subject is not the only one of its class.
     """
 
@@ -59,7 +59,7 @@ class ShotSearch:
         self._prompted_labels: set[str] = set()
 
     def search_all(self, keyframes: Sequence[Keyframe]) -> None:
-        """Add the subjects of all shots; first those with prompts, whose class the others need."""
+        """Add the subjects of all shots; prompted shots go first, since they give the class."""
         shots = [list(shot) for _, shot in groupby(keyframes, lambda each: each.shot)]
         for shot in sorted(shots, key=self._has_prompt, reverse=True):
             self.search(shot)
@@ -73,7 +73,7 @@ class ShotSearch:
         candidates = self._survey.find_candidates(keyframes)
         self.candidates += candidates
         chosen = self._choose(keyframes, candidates)
-        # Among several, the user means one individual, which not any of its class may replace.
+        # A choice among several candidates means one individual, not any member of its class.
         is_individual = bool(selection) and not selection.labels and len(candidates) > 1
         for subject, candidate in chosen.items():
             self.taken[subject].append(candidate)
@@ -112,7 +112,7 @@ class ShotSearch:
                 )
 
     def get_candidate(self, subject: int, frame: int) -> Candidate | None:
-        """Return what a subject is in the shot of a frame; None if it was not looked for there."""
+        """Return a subject's candidate in the shot of ``frame``; None if it has none there."""
         cuts = analyze(self._recording).camera.cuts
         shot = bisect_right(cuts, frame)
         taken = self.taken.get(subject, ())
@@ -125,7 +125,7 @@ class ShotSearch:
     def _choose(
         self, keyframes: Sequence[Keyframe], candidates: Sequence[Candidate]
     ) -> dict[int, Candidate]:
-        """Return by subject what the selection means in a shot without prompts."""
+        """Return the selected candidate for each subject, in a shot without prompts."""
         selection = self._recording.selection
         if selection.takes_all or selection.numbers:
             numbers = [c.number for c in candidates] if selection.takes_all else selection.numbers
@@ -177,7 +177,7 @@ class ShotSearch:
     def _follow_prompts(
         self, subject: int, keyframes: Sequence[Keyframe], prompts: Sequence[Prompt]
     ) -> None:
-        """Follow a subject from each prompted frame through the keyframes nearest to that."""
+        """Track a subject from each prompted frame through the keyframes nearest to it."""
 
         def nearest(keyframe: Keyframe) -> int:
             return min((each.frame for each in prompts), key=lambda t: abs(t - keyframe.number))
@@ -189,7 +189,7 @@ class ShotSearch:
     def _sample_views(
         self, subject: int, keyframes: Sequence[Keyframe], first: Collection[int]
     ) -> list[View]:
-        """Return a subject in the keyframes of these numbers, and in a few others."""
+        """Return a subject's views in the frames ``first``, followed by a few others."""
         masks = self.masks.get(subject, {})
         views = [(each, mask) for each in keyframes if (mask := masks.get(each.number))]
         others = [view for view in views if view[0].number not in first]
@@ -197,10 +197,10 @@ class ShotSearch:
         return leading + (sample_evenly(others, NUM_FRAMES) if others else [])
 
     def _search_individual(self, subject: int, keyframes: Sequence[Keyframe]) -> None:
-        """Look for a subject where it was lost, and take only one that looks like it."""
+        """Search the gaps in a subject's track, and accept only a match by appearance."""
         _, label, frame, _ = self.taken[subject][-1]
         views = self._sample_views(subject, keyframes, [frame])
-        if label == UNKNOWN or not views:  # without a class, its rivals cannot be seen
+        if label == UNKNOWN or not views:  # without a class, the detector cannot find rivals
             return
 
         @cache  # most gaps show nobody to compare it with
@@ -225,7 +225,7 @@ class ShotSearch:
     def _view_unclaimed(
         self, keyframe: Keyframe, label: str, subjects: Sequence[int]
     ) -> list[View]:
-        """Return the subjects of a class in a keyframe, apart from those with these numbers."""
+        """Return the views of class ``label`` in a keyframe, except those of ``subjects``."""
         own = (self.masks[subject].get(keyframe.number) for subject in subjects)
         claimed = [mask.box for mask in own if mask]
         boxes = self._survey.find_boxes(keyframe, label)

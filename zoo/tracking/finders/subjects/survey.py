@@ -1,4 +1,4 @@
-"""Look at a few keyframes of a shot, to name its subjects and to rank them."""
+"""Run a detector on a few keyframes of a shot, to classify and rank its subjects."""
 
 from collections import defaultdict
 from collections.abc import Callable, Sequence
@@ -13,21 +13,21 @@ from registry.subjects import UNKNOWN, Box, Candidate, Mask, Prompt
 from zoo.tracking.finders.subjects.keyframes import Keyframe
 
 NUM_FRAMES = 3  # of a shot, on which the detector runs
-NUM_CUE_FRAMES = 9  # these include the detector's
+NUM_CUE_FRAMES = 9  # frames for the label-free cues; they include the detector's frames
 MAX_CANDIDATES = 8
 SURE_CONFIDENCE = 0.9
-CONFIDENCE_POWER = 4  # DETR gives 0.8 to much that is nothing
-STILL_WEIGHT = 0.1  # of a subject that holds nothing of what moves
-MIN_MOVING_SHARE = 0.15  # of what moves, in the box of a subject that needs no second opinion
-MIN_LARGE_AREA = 0.2  # of the frame; so large a subject needs none either
+CONFIDENCE_POWER = 4  # DETR gives 0.8 to many false positives
+STILL_WEIGHT = 0.1  # weight of a subject whose box contains no motion
+MIN_MOVING_SHARE = 0.15  # fraction of all motion in a box, from which the cues are not consulted
+MIN_LARGE_AREA = 0.2  # fraction of the frame in a box, from which the cues are not consulted
 MIN_RELATIVE_AREA = 0.1  # of the main subject's box; smaller ones are bystanders
 MAX_OVERLAP = 0.8  # of a box within a better one of its class; with more, it is the same subject
 MIN_CUE_OVERLAP = 0.5  # of the cues' box, within a detection that shows the same subject
 MIN_STABILITY = 0.45  # of the first mask; with less, further frames are tried
 SAMPLE_SIZE = (32, 32)  # pixels at which a box's motion is measured
-BORDER_SHARE = 0.01  # of the picture's shorter side; a box that is nearer to its border is cut
-CUT_WEIGHT = 0.3  # of a subject that the border cuts
-HEADLESS_WEIGHT = 0.1  # if that is the upper one, since nobody frames their subject so
+BORDER_SHARE = 0.01  # of the picture's shorter side; a box nearer to the border counts as truncated
+CUT_WEIGHT = 0.3  # weight of a truncated subject
+HEADLESS_WEIGHT = 0.1  # weight of a subject truncated at the top, which is rarely intended
 MIN_SAME_OVERLAP = 0.5  # of each of two boxes around one subject, within the other
 
 Cues = Callable[[Sequence[Keyframe], Prompt | None], Sequence[Mask | None]]
@@ -46,12 +46,12 @@ class _Sighting(NamedTuple):
 
 
 class Survey:
-    """Chooses subjects by a detector, and by label-free cues where that knows none.
+    """Chooses subjects with a detector, and with label-free cues if it finds no known class.
 
     Args:
         detector: an ``ObjectDetector``.
         cues: returns a rough mask of the subject in each of some keyframes.
-        stability: returns how clearly a box in a keyframe tells a segmenter its object, up to 1.
+        stability: returns the segmenter's stability score for a box in a keyframe, up to 1.
     """
 
     def __init__(
@@ -63,7 +63,7 @@ class Survey:
         self._sightings: dict[int, list[_Sighting]] = {}
 
     def knows_subject(self, keyframes: Sequence[Keyframe], share: float = 0.5) -> bool:
-        """Return whether the detector is sure of one class for what moves, in over this share."""
+        """Return whether one confident, prominent class leads in over ``share`` of the frames."""
         frames = [self._look(keyframe) for keyframe in sample_evenly(keyframes, NUM_FRAMES)]
         best = [rows[0].detection for rows in frames if rows and rows[0].is_clear]
         labels = [each.label for each in best if each.label_confidence >= SURE_CONFIDENCE]
@@ -97,7 +97,7 @@ class Survey:
         ]
 
     def find_again(self, keyframes: Sequence[Keyframe], label: str) -> Prompt | None:
-        """Return the box of a clear subject of this kind, in keyframes that have lost theirs."""
+        """Return a prompt for a confident subject of class ``label``, to resume a lost track."""
         if label == UNKNOWN:
             return next((Prompt(c.box, c.frame) for c in self.find_candidates(keyframes)), None)
         rows = (row for each in sample_evenly(keyframes, NUM_FRAMES) for row in self._look(each))
@@ -121,7 +121,7 @@ class Survey:
         return [row.detection.box for row in rows if row.is_sure and row.detection.label == label]
 
     def find_all_boxes(self, keyframe: Keyframe) -> list[Box]:
-        """Return the boxes of all classes, between which the detector wavers for one animal."""
+        """Return the boxes of all classes, since the detector may vary one animal's class."""
         return [row.detection.box for row in self._look(keyframe)]
 
     def classify(self, views: Sequence[tuple[Keyframe, Box]]) -> str:
@@ -160,7 +160,7 @@ class Survey:
         return [*(Prompt(box, point.frame) for box in boxes[:1]), *prompts]
 
     def _choose_start(self, keyframes: Sequence[Keyframe], main: _Sighting) -> _Sighting:
-        """Return another detection if this one has a vague mask, which all later ones inherit."""
+        """Return another detection if ``main`` has an unstable mask, which tracking inherits."""
         by_number = {keyframe.number: keyframe for keyframe in keyframes}
         stability = cache(lambda row: self._stability(by_number[row.frame], row.detection.box))
         if len(keyframes) == 1 or not main.is_clear or stability(main) >= MIN_STABILITY:
@@ -194,7 +194,7 @@ def is_same_subject(box: Box, other: Box) -> bool:
 
 
 def measure_overlap(box: Box, other: Box) -> float:
-    """Return the smaller of the shares of two boxes that lie within the other."""
+    """Return the intersection of two boxes, as a fraction of the larger one."""
     return min(share_inside(box, other), share_inside(other, box))
 
 
@@ -225,7 +225,7 @@ def _weigh_border(box: Box, keyframe: Keyframe) -> float:
 
 
 def _prefer_whole(main: _Sighting, rows: Sequence[_Sighting]) -> _Sighting:
-    """Return a lesser detection in place of one that the border cuts, but never a bystander."""
+    """Prefer a lower-scored whole detection to a truncated ``main``, unless it is much smaller."""
     min_area = MIN_RELATIVE_AREA * _area(main.detection.box)
     lesser = (row for row in rows if row.is_sure and row.score <= main.score)
     rivals = [row for row in lesser if _area(row.detection.box) >= min_area]
@@ -274,7 +274,7 @@ def _find_others(rows: Sequence[_Sighting], main: _Sighting) -> list[_Sighting]:
     alike = [row for row in rows if row.detection.label == main.detection.label]
     center = box_centers(main.detection.box)
     alike.sort(key=lambda row: float(np.linalg.norm(box_centers(row.detection.box) - center)))
-    if not alike:  # the main one may be among them under another name
+    if not alike:  # the main subject may be among the rows with another class
         return []
     own = alike[0]
     sure = (row for row in rows if row != own and row.is_sure)

@@ -19,9 +19,9 @@ from zoo.tracking.finders.subjects.find import describe_absence
 MAX_GAP_SECONDS = 0.7  # for which a subject may be hidden within one track
 MIN_TRACK_SECONDS = 0.3
 MAX_LEAP = 1.5  # of a subject's length, from one detection to the next
-MAX_ACCELERATION = 3.0  # of a step between keyframes, over the one before and the one after it
+MAX_ACCELERATION = 3.0  # maximum ratio of a step between keyframes to the longer of its neighbours
 BORDER_SHARE = 0.02  # of the frame's shorter side
-MAX_SIZE_JUMP = 2.0  # ratio of its areas in neighbouring keyframes
+MAX_SIZE_JUMP = 2.0  # maximum ratio of the subject's areas in neighbouring keyframes
 MAX_JUMP_SHARE = 0.3  # of the keyframes
 MAY_DIFFER = (
     "the subject is lost and found again at {places}, where it may be another one. Each part is a "
@@ -34,7 +34,7 @@ NUM_PIECE_FRAMES = 16  # of a track, in which the pieces are counted
 
 
 def find_leaps(masks: Sequence[Mask | None]) -> Array:
-    """Return for each keyframe but the last whether the next must show another subject."""
+    """Return for each keyframe but the last whether the next mask is too far to be its subject."""
     steps = np.nan_to_num(_measure_steps(_to_boxes(masks)))
     padded = np.pad(steps, 1)
     usual = np.maximum(padded[:-2], padded[2:])  # a fast subject takes many long steps

@@ -15,9 +15,9 @@ from zoo.tracking.parts.detectors.motion import Motion
 class Auto:
     """Chooses between two finders, by what the camera does.
 
-    The second one takes over if the camera moves, after a cut, for photographs, if the user
-    points, and if the first finds nothing that moves or is in doubt. The first one also serves
-    frames of under 100 pixels.
+    ``moving`` is used if the camera moves, after a cut, for photographs, if the user gives a
+    prompt, and if ``static`` finds no motion or is unsure. ``static`` also handles frames of under
+    100 pixels.
 
     Args:
         static: for a static camera; ``detectors/motion`` by default.

@@ -21,7 +21,8 @@ PRIOR_LOGIT = -4.0  # few pixels are centres; an untrained network should say so
 MAX_INPUT_PIXELS = 2**26  # of a resized frame
 TILE_SIDE, TILE_MARGIN = 1024, 128  # pixels; a larger input is cut up, which bounds the memory
 MAX_INSTANCES = 256  # in one frame
-# Of two centres, in sides of a crop. With the first, a peak's flank would hide its neighbour.
+# Minimum distance between two centres, as a fraction of the crop size. For touching animals the
+# first value is too large: the slope of one peak would suppress its neighbour.
 MIN_SEPARATION, MIN_SEPARATION_OF_SEVERAL = 0.15, 0.06
 
 
@@ -36,9 +37,10 @@ class CenterNet(nn.Module):
         crop_sides: least, typical and largest side of a crop in the training frames, in their
             pixels.
         single: whether every training frame showed one instance.
-        resolves_contacts: whether it and the pose network have learned to part animals that touch.
-            Centres may then be closer together, and ``predict`` guides each of several poses by
-            the frame before and gives a point that two share to one of them.
+        resolves_contacts: whether the detector and the pose network were trained to separate
+            touching animals. Centres may then be closer together. ``predict`` then guides each of
+            several poses by the previous frame, and assigns a point that two poses share to one of
+            them.
         any_size: whether it is meant for other cameras than those of its training. ``predict``
             then tries all sizes of animals, instead of preferring those of ``crop_sides``.
 

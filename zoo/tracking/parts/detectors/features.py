@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 
 DINOV2_SMALL = "hf:facebook/dinov2-small@ed25f3a31f01632728cabb09d1542f84ab7b0056"
 NUM_PATCHES = 576  # of a whole frame
-MIN_MOTION = 0.5  # see CoarseMasks; with less, a subject is known by its looks alone
-# How many times as much attention it must then get as the background, to count and to be sure.
+MIN_MOTION = 0.5  # see CoarseMasks; below it, a subject is found by appearance alone
+# Without motion, the salience that a subject needs to be accepted, and to be certain.
 MIN_SALIENCE, SURE_SALIENCE = 2.0, 4.0
 
 
@@ -28,15 +28,15 @@ MIN_SALIENCE, SURE_SALIENCE = 2.0, 4.0
 class Features:
     """Finds one subject and its masks while the camera moves, and in photographs.
 
-    Two noisy hints mark the subject in the keyframes: what moves otherwise than the camera, and
-    where DINOv2 looks. A regression on DINOv2's features cleans them. A second look, from close
-    by, and GrabCut draw the outline, which optical flow carries to the other frames. No part of
-    this has learned from labels. It downloads DINOv2-small once (88 MB, Apache-2.0).
+    Two noisy cues mark the subject in the keyframes: motion relative to the camera, and DINOv2's
+    attention. A regression on DINOv2's features denoises the cues. A second pass on a crop and
+    GrabCut refine the mask, which optical flow propagates to the other frames. No part of the
+    finder was trained on labels. It downloads DINOv2-small once (88 MB, Apache-2.0).
 
     Args:
         name, weights, layers: a vision transformer of timm, as for ``encoders/pretrained``.
-        interval: seconds between keyframes. A recording with more than 200 has them farther
-            apart, up to one second.
+        interval: seconds between keyframes. If that gives more than 200 keyframes, the interval
+            grows, up to one second.
 
     Shapes:
         frames (H, W, 3) uint8 RGB -> Subjects

@@ -23,29 +23,30 @@ from registry.type_aliases import Array
 MAX_MARGIN, MAX_SIDE = 4, 4096  # so that no package asks for an image that fills the memory
 MIN_PROPOSAL_SCORE = 0.3
 MAX_REJECTED = 5  # proposals in a row, after which the weaker ones of a frame are not tried
-MAX_OVERLAP = 0.5  # two squares show one head if one's middle is within so many sides of the other
+# Two boxes show one head if their centres are closer than this times the larger side.
+MAX_OVERLAP = 0.5
 MAX_ZOOM_IN = 2.0  # a small frame is enlarged by this factor at most
-CONTEXT = 2  # the side of the view in which a proposal is measured again, in its own sides
+CONTEXT = 2  # size of the crop in which a proposal is refined, relative to the proposal
 MAX_MEASUREMENTS, SETTLED_CHANGE = 4, 0.04  # the proposer errs towards its typical size
-NUM_PATCHES, BATCH_SIZE = 1200, 32  # from which the subspace is learned
-NUM_COMMON = 4  # directions of the backgrounds that it leaves out
+NUM_PATCHES, BATCH_SIZE = 1200, 32  # images on which the subspace is fitted, and crops per batch
+NUM_COMMON = 4  # principal directions of the backgrounds that are removed from the subspace
 
 
 @DETECTORS.register_module("detectors/heads")
 class Heads(nn.Module):
-    """proposer on an image pyramid -> each proposal again, from close by -> its likeness to heads.
+    """proposer on an image pyramid -> refine each proposal in a crop -> verify it by features.
 
-    The proposer knows only the few backgrounds of its training, so it also proposes other things.
-    The check needs no example of these: the pretrained features of heads lie near a subspace, and
-    those of anything else do not. A head's score is the share of its mean feature's power in that
-    subspace. With DINOv2, that is above 0.6 for most heads, and below 0.35 for other things.
+    The proposer was trained on few backgrounds, so it also gives false positives. Verification
+    needs no negative examples: the pretrained features of heads lie near a subspace, and those of
+    anything else do not. A head's score is the fraction of its mean feature's power in that
+    subspace. With DINOv2, the score is above 0.6 for most heads, and below 0.35 for other things.
 
     Args:
         proposer: such as ``detectors/centernet``. It must have an ``input_side``, which is also
             its typical side, and know heads from 0.7 to 1.4 times as large.
         encoder: pretrained features, such as ``encoders/pretrained``.
         noun: what messages call a head.
-        margin: the side of a crop, in sides of the boxes from which the proposer has learned.
+        margin: the crop size, relative to the boxes on which the proposer was trained.
         max_side: a larger frame is searched at this size, in pixels. The smallest head that is
             found is 0.7 ``input_side`` wide there.
         rank: the dimension of the subspace, which :meth:`learn_boxes` fits.
@@ -129,7 +130,7 @@ class Heads(nn.Module):
         return proposals[np.argsort(-proposals[:, 3], kind="stable"), :3]
 
     def _settle(self, frame: Array, square: Array) -> Array | None:
-        """Measure a proposal until its size stays; None if the proposer no longer sees a head."""
+        """Refine a proposal until its size converges; None if the proposer loses the head."""
         for _ in range(MAX_MEASUREMENTS):
             if (measured := self._measure(frame, square)) is None:
                 return None
@@ -139,7 +140,7 @@ class Heads(nn.Module):
         return square
 
     def _measure(self, frame: Array, square: Array) -> Array | None:
-        """Return a square (3,) as the proposer sees it at its typical size; None if it does not."""
+        """Re-detect a box (3,) in a crop at the proposer's typical scale; None if that fails."""
         size = CONTEXT * self._side
         view, affine = _cut(frame, square * (1, 1, CONTEXT), size)
         views = [view, np.ascontiguousarray(view[:, ::-1])]  # two looks halve the variance
@@ -165,8 +166,8 @@ class Heads(nn.Module):
     def learn_boxes(self, dataset: Any) -> None:
         """Fit the subspace to the heads of a dataset such as ``datasets/instance_patches``.
 
-        What they share with its backgrounds, such as blur, is left out. A subspace that is already
-        fitted, as in a resumed run, stays as it is.
+        What the heads share with the dataset's backgrounds, such as blur, is projected out. A
+        subspace that is already fitted, as in a resumed run, stays as it is.
         """
         if self.subspace.any():
             return

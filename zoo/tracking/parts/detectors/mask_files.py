@@ -36,8 +36,8 @@ class MaskFiles:
     are numbered in ascending order. A mask may be smaller than its frame, with equal proportions.
 
     Args:
-        folder: holds the files, or a folder of them for each recording, with that one's name.
-            They are named as the recording's images, or end with the frame's number. That counts
+        folder: holds the mask files, or one subfolder per recording, named after the recording.
+            Each file is named like its image, or ends with its frame number. Frame numbers count
             from 0, unless there is a file for each frame.
 
     Shapes:

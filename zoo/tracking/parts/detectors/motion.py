@@ -57,7 +57,8 @@ MIN_SUBJECT_LENGTH = 30  # pixels of the original; shorter subjects get a warnin
 # Subject lengths per second, 90th percentile: a faster group of blobs is not one subject.
 MAX_GROUP_SPEED = 5.0
 MAX_JUMP_FRACTION = 0.1  # of the frames; with more jumps, they were picked from a longer recording
-# In a typical frame of a crowd, or of leaves in the wind, so many blobs span so much of the width.
+# In a typical frame of a crowd or of leaves in the wind: the number of blobs, and the fraction of
+# the width that they span.
 MIN_BUSY_BLOBS, MIN_BUSY_SPAN = 8, 0.85
 MIN_BUSY_CHANGE = 0.1  # of the pixels; specks of bedding change far fewer
 MAX_LOCATED_LENGTH = 1.5  # of a crop's side; a larger blob in a picture is a change of scene
@@ -75,7 +76,8 @@ class _Detections:
 
     Attributes:
         blobs: by frame, largest first.
-        masks: by frame, and `gains` its brightness; both are empty if the frames were aligned.
+        masks, gains: by frame, the foreground mask and the brightness gain; both are empty if the
+            frames were aligned.
         occluders: by frame, shadows and intruders, which may hide a subject.
         intruders: by frame, what reaches in from the border.
     """
@@ -247,7 +249,7 @@ def _cut_masks(track: Track, masks: Sequence[Mask], scale: float) -> list[Mask |
 
 
 def _locate(picture: Array, scene: Array | None, threshold: float, side: float) -> Box | None:
-    """Return a box around the centre of what a picture of the scene has in addition."""
+    """Return a box centred on the largest blob by which ``picture`` differs from ``scene``."""
     small = downscale(picture)
     if scene is None or small.shape != scene.shape:
         return None

@@ -61,7 +61,7 @@ class Sam2:
         return replace(self._features.find_outlined(recording, self._redraw), supervision="SAM 2")
 
     def _redraw(self, image: Array, scores: Array) -> Array:
-        """Return the one of SAM 2's masks that agrees best with the outline by colours."""
+        """Return the SAM 2 mask closest to the GrabCut mask; the latter if they disagree."""
         from zoo.tracking.finders.subjects.outlines import snap_to_colours  # this imports torch
 
         by_colours = snap_to_colours(image, scores)

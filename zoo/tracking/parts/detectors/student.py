@@ -43,12 +43,13 @@ if TYPE_CHECKING:
 
 KEYFRAME_SECONDS = 0.27
 MAX_KEYFRAMES = 320  # among which the lessons are chosen
-SPAN_LENGTH = 4  # of these keyframes, in a recording that has more
+SPAN_LENGTH = 4  # consecutive keyframes per span, if a recording exceeds MAX_KEYFRAMES
 FIRST_LESSON_LENGTH = 9  # keyframes around each prompt
 MIN_ROUNDS = 4  # for a minute; each doubling of the length adds one
 MAX_SURVEYED_SHOTS = 3  # the longest, in which the subject is looked for
 MIN_SURE_SHARE = 0.6  # of the keyframes in which the student sees the subject
-MAX_MISSED_SHARE = 0.5  # of all keyframes, if the detector sees a subject in those
+# Fraction of keyframes that the student may miss, if the detector finds a subject there.
+MAX_MISSED_SHARE = 0.5
 FALLBACK = "{reason}, so DETR and SAM 2 search the whole recording, which takes longer."
 UNSURE = (
     "the student is unsure of the subject in {places}. Check the masks there. If they are wrong, "
@@ -71,17 +72,18 @@ class Student:
     is seen beside it becomes a counter-example. One subject is thus kept across cuts and absences.
     MobileNetV4 is downloaded once (15 MB).
 
-    It leaves to ``detectors/tracked`` a short recording, photographs, and what that leaves to
-    ``detectors/motion``. With a note, it also does so for several subjects, and if the student
-    cannot follow.
+    Short recordings and photographs go to ``detectors/tracked``, and recordings that
+    ``detectors/tracked`` would pass on go to ``detectors/motion``. ``detectors/tracked`` also takes
+    over, with a note, if several subjects are selected or the student cannot follow the subject.
 
     Args:
         detector, segmenter, classes, interval, max_interval, input_size: as in
             ``detectors/tracked``.
-        min_seconds: the length from which a recording gets a student.
+        min_seconds: a student is trained only for recordings longer than this.
         config: the name or the file of the config of one round.
         frames_per_round: the keyframes that SAM 2 sees in each round after the first.
-        max_rounds: a minute gets four rounds, and each doubling one more, up to this number.
+        max_rounds: the maximum number of rounds. A recording of one minute gets four, and each
+            doubling of the length adds one.
 
     Shapes:
         frames (H, W, 3) uint8 RGB -> Subjects
@@ -132,7 +134,7 @@ class Student:
         return route(recording, tracked.static, tracked.moving, tracked, self)
 
     def follow(self, recording: Recording, survey: Survey) -> Subjects:
-        """Return what a student finds; no tracks if the recording is short, or with a reason."""
+        """Return the student's tracks; none for a short recording, or with a note on failure."""
         is_short = recording.num_frames <= self.min_seconds * recording.fps
         if is_short or analyze(recording).camera.takes_photographs:
             return Subjects()

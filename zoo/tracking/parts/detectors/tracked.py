@@ -60,16 +60,18 @@ class Tracked:
     keyframes, and optical flow carries the masks between them. Both have learned from labels, and
     are downloaded once (167 and 156 MB, Apache-2.0).
 
-    A static camera keeps the answer of ``detectors/motion`` if its picture is monochrome, if the
-    subjects are small, or if DETR does not know them, as with mice and flies. It does not if the
-    user names a class, or if DETR sees the class that a model has learned.
+    For a static camera, the result of ``detectors/motion`` is kept if the picture is monochrome, if
+    the subjects are small, or if DETR does not know their class, as with mice and flies. That
+    result is not kept if the user names a class, or if DETR sees the class that a model has
+    learned.
 
     Args:
         detector, segmenter: a DETR and a SAM 2 in transformers' format, as
             ``hf:OWNER/REPO[@REVISION]`` or a folder.
-        classes: those of the detector that can be subjects.
+        classes: the detector's classes that can be subjects.
         interval: seconds between keyframes.
-        max_interval: the same in a recording that would have more than 200.
+        max_interval: the maximum seconds between keyframes, in a recording that would have more
+            than 200.
         input_size: side of SAM 2's input, a multiple of 32; by default 448 on a device that is
             fast at bfloat16, and otherwise 384.
 
@@ -107,7 +109,7 @@ class Tracked:
         return route(recording, self.static, self.moving, self)
 
     def start_survey(self) -> Survey:
-        """Return what names the subjects of one recording; this loads the detector."""
+        """Return a `Survey`, which classifies one recording's subjects; this loads the detector."""
         return Survey(self._detector, self.moving.suggest, self._measure_stability)
 
     def follow(self, recording: Recording, survey: Survey, must_find: bool) -> Subjects:

@@ -27,7 +27,7 @@ from registry.protocols import (
 from registry.roles import PIPELINES
 from registry.thresholds import PredictThresholds
 
-GUIDE_RADIUS = 0.08  # within which a landmark moves freely; the image is 2 wide
+GUIDE_RADIUS = 0.08  # in normalized coordinates; within it, a guide does not penalize a peak
 MAX_GUIDE_PENALTY = 5.0  # on a logit, so that a far peak still wins if nothing is near
 
 Members = list[tuple[float, Tensor]]  # weights that sum to 1, and logits (B, K, h, w)
@@ -44,17 +44,17 @@ class Ensemble(Detector):
     Args:
         encoder: a network on the pixels.
         bottleneck: maps logits to landmarks.
-        feature_encoder: a network on pretrained features. With one, images have twice the side that
-            ``encoder`` takes, and are halved for it.
+        feature_encoder: a network on pretrained features. If given, the input images have twice the
+            side that ``encoder`` takes, and are downscaled by 2 for ``encoder``.
         feature_weight: the share of ``feature_encoder`` in the mean; at 1, ``encoder`` is not run.
         prior: changes the logits such that the landmarks form a known pose.
         tta_rotations: as in ``pipelines/detector``, for ``encoder``.
-        tta_flip_pairs: ``feature_encoder`` also sees the mirrored image, in which these keypoints
-            change places; None if it does not.
+        tta_flip_pairs: the pairs of keypoints that swap under mirroring. If given,
+            ``feature_encoder`` also runs on the mirrored image.
         calibration: coefficients of :func:`components.ops.stats.calibration.calibrated_logits`.
         min_mean_score: ``predict`` says that a recording with a lower mean score needs labels.
-        instance_detector: such as ``detectors/centernet``. The commands and ``zoo.predict`` cut the
-            images for this pipeline out of whole frames with it; its own methods take such crops.
+        instance_detector: such as ``detectors/centernet``. The commands and ``zoo.predict`` use it
+            to crop whole frames. The pipeline's own methods take such crops.
         tracker: gives the detector's instances their identities in a video of several animals. None
             means ``trackers/appearance`` with its defaults.
         predict_thresholds: those values of :class:`registry.thresholds.PredictThresholds` that
@@ -62,7 +62,7 @@ class Ensemble(Detector):
         edges: pairs of keypoints that overlays join by a line.
 
     Attributes:
-        tta_skip_confidence: the default of that argument of :meth:`predict`.
+        tta_skip_confidence: the default for ``tta_skip_confidence`` in :meth:`predict`.
 
     Source: none
     """
@@ -131,11 +131,11 @@ class Ensemble(Detector):
             tta_skip_confidence: if each heatmap of an image has this much probability around its
                 peak, the image gets neither rotations nor the prior. ``zoo.predict`` passes it for
                 videos. It has no effect without rotations, or with a ``feature_encoder``.
-            guides: (B, K, 2) in [-1, 1], where the landmarks are expected, as from the frame
-                before. Peaks near them are preferred, in place of the prior and, without a
-                ``feature_encoder``, of the rotations. They do not raise a score.
-            quick: leave out any ``feature_encoder``, and then the rotations and the prior too. Such
-                scores serve to compare crops, and are not calibrated.
+            guides: (B, K, 2) in [-1, 1], the expected positions, such as those of the previous
+                frame. Peaks near the guides are preferred. Guides replace the prior and, without a
+                ``feature_encoder``, also the rotations. They do not raise a score.
+            quick: if the model has a ``feature_encoder``, skip it, the rotations and the prior. The
+                scores then serve to compare crops, and are not calibrated.
 
         Shapes:
             (B, 3, H, W) in [0, 1] -> Outputs with landmarks

@@ -22,8 +22,8 @@ class Finetuning(FrozenFeatures):
     Args:
         encoder: ``encoders/fusion``, as it is built with a frozen backbone.
         bottleneck: maps logits to landmarks.
-        frozen_share: of the backbone's parameters, from its input on, that are not trained. The
-            backward pass ends there.
+        frozen_share: the fraction of the backbone's parameters, counted from the input, that stays
+            frozen. The backward pass stops at the frozen layers.
 
     Raises:
         ValueError: ``frozen_share`` leaves nothing to train, or the encoder has no backbone.

@@ -37,11 +37,11 @@ class FrozenFeatures(Detector):
         num_views: views of all labelled images together; each image gets at least one. An image
             with pseudo-labels (``datasets/self_training``) is used once, as it is.
         teacher: a trained pipeline, whose weights come from ``train.init``. It labels the
-            ``unlabelled`` images of ``datasets/self_training``. It sees four views of each image,
-            two of them mirrored if the keypoints have sides. A keypoint on which they agree is then
-            learned in all four.
-        teacher_warp: draws these views, and must be given with a teacher.
-        max_disagreement: the distance within which views agree, in sides of the image.
+            ``unlabelled`` images of ``datasets/self_training`` from four views of each image, two
+            of them mirrored if the keypoints have sides. A keypoint on which the views agree
+            becomes a pseudo-label in all four.
+        teacher_warp: samples the teacher's views; required with a ``teacher``.
+        max_disagreement: the distance within which views agree, as a fraction of the image size.
         num_unlabelled: the most images that the teacher labels; they are evenly spaced.
 
     Raises:
@@ -129,7 +129,7 @@ class FrozenFeatures(Detector):
 
     @torch.no_grad()
     def _make_views(self, dataset: Any, index: int, view: int | None) -> list[dict[str, Any]]:
-        """Return an augmented copy of an item; if ``view`` is None, the item or the teacher's."""
+        """Return an augmented copy of an item; without ``view``, the item or its teacher views."""
         item = sample_fixed(dataset, index)
         name_hash = zlib.crc32(item["name"].encode("utf-8", "surrogateescape"))
         item["seed"] = seed = int(np.random.default_rng((name_hash, view or 0)).integers(2**62))
@@ -156,7 +156,7 @@ class FrozenFeatures(Detector):
 
 
 class _Views:
-    """A dataset of items that are in memory, with the skeleton of the one that they are from."""
+    """An in-memory dataset of views, with the skeleton of the original dataset."""
 
     def __init__(self, items: list[dict[str, Any]], dataset: Any) -> None:
         self.items, self.keypoint_names = items, dataset.keypoint_names

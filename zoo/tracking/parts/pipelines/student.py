@@ -25,7 +25,7 @@ from registry.data.loader import RunCache
 from registry.protocols import Bottleneck, Encoder
 from registry.roles import PIPELINES
 
-MASK_UPSAMPLING = 4  # pixels of the mask along the side of one feature
+MASK_UPSAMPLING = 4  # mask pixels per feature cell, along each axis
 MIN_POOLED_WEIGHT = 1e-3  # of each feature, so that an empty mask pools the whole window
 NUM_IMAGE_LOGITS = 2  # whether the subject is there, and whether it is mirrored
 LOGITS = ("mask_logits", "presence_logits", "mirrored_logits")
@@ -42,7 +42,7 @@ def _mean_score(landmarks: Landmarks) -> Tensor:
 
 
 def _choose(is_first: Tensor, first: Landmarks, second: Landmarks) -> Landmarks:
-    """Return the first landmarks in some images (B,), and the second ones in the others."""
+    """Return ``first`` in the images where ``is_first`` (B,) is true, and ``second`` elsewhere."""
 
     def choose(one: Tensor, other: Tensor) -> Tensor:
         return torch.where(is_first.view(-1, *[1] * (one.ndim - 1)), one, other)
@@ -67,9 +67,9 @@ class Student(BasePipeline):
     from the mask of the frame before, and search the whole frame when the subject is lost. So it
     needs no other network, but knows only the subject and the views that it was taught.
 
-    It also learns to tell its subject from the mirror image. If the subject has turned round and
-    looks like that image, ``predict`` finds the points in the mirrored window. An exported file or
-    a compiled model does not.
+    The student also learns to tell its subject from the subject's mirror image. If the subject has
+    turned round and looks mirrored, ``predict`` finds the points in the flipped window. An exported
+    file or a compiled model skips this step.
 
     The ``extra`` of its landmarks has ``mask`` (B, 1, H, W) and ``presence`` (B,), the probability
     that the window shows its subject.
@@ -78,19 +78,20 @@ class Student(BasePipeline):
         encoder: maps an image to maps of landmarks, and to features.
         bottleneck: maps these to landmarks with scores.
         num_landmarks: K.
-        feature_channels: those of the encoder's features.
+        feature_channels: the number of channels of the encoder's features.
         flip_pairs: the left and right keypoints, which change places in a mirrored image. Any
             others keep to the near or the far side.
         calibration, min_mean_score: as in ``pipelines/ensemble``; ``keypoint-zoo fit`` sets them.
 
     Attributes:
-        window_scale: side of its window, in lengths of the subject.
-        area_scale: the least side of its window, in square roots of the subject's area.
-        smallest_window: that of a small subject in training, as a share of the frame's longer
-            side; 0 if unknown. A search goes down to it, and what is far smaller is doubted.
-        mirrors: whether it looks at a turned subject in the mirror. Exports turn that off.
-        usual_score: the running mean of its landmarks' scores in training. A lower one lowers the
-            presence.
+        window_scale: the window size, relative to the subject's length.
+        area_scale: the minimum window size, relative to the square root of the subject's area.
+        smallest_window: the window size of a small subject in training, as a fraction of the
+            frame's longer side; 0 if unknown. A search goes down to this size, and much smaller
+            detections get a lower presence.
+        mirrors: whether the window is flipped for a subject that looks mirrored; off in exports.
+        usual_score: the running mean of the landmark scores in training. A mean score below it
+            lowers the presence.
 
     Source: none
     """
@@ -175,15 +176,15 @@ class Student(BasePipeline):
         return need(encoding, "maps"), self.subject_head(need(encoding, "features"))
 
     def read_maps(self, maps: Tensor, subject_maps: Tensor, size: Sequence[int]) -> Outputs:
-        """Return what the result of `compute_maps` says of images of this (height, width)."""
+        """Decode the result of `compute_maps`, for images of ``size`` (height, width)."""
         cells, logit_maps = subject_maps.split((MASK_UPSAMPLING**2, NUM_IMAGE_LOGITS), dim=1)
         mask_logits = interpolate(F.pixel_shuffle(cells, MASK_UPSAMPLING), size)
-        # These judge what is masked, and not its surroundings.
+        # Pool the image-level logits over the mask, so that the surroundings do not count.
         weights = cells.detach().sigmoid().mean(dim=1, keepdim=True) + MIN_POOLED_WEIGHT
         pooled = (weights * logit_maps).sum(dim=(2, 3)) / weights.sum(dim=(2, 3))
         presence_logits, mirrored_logits = pooled.unbind(dim=1)
         landmarks: Landmarks = self.bottleneck(maps)
-        # The head has seen no other animal, but the heatmaps of one are vague.
+        # The head was trained on no other animal, but an unfamiliar animal has low landmark scores.
         familiarity = (_mean_score(landmarks) / self.usual_score).clamp(max=1).square()
         presence = familiarity * presence_logits.sigmoid()
         subject = {"mask": mask_logits.sigmoid(), "presence": presence}
@@ -194,7 +195,7 @@ class Student(BasePipeline):
         )
 
     def look(self, images: Tensor, compute_maps: ComputeMaps) -> Landmarks:
-        """Return what `predict` does for images (B, 3, H, W), with a faster `compute_maps`."""
+        """Run `predict` on images (B, 3, H, W), with ``compute_maps`` in place of the method."""
         maps, subject_maps = compute_maps(images)
         outputs = self.read_maps(maps, subject_maps, images.shape[-2:])
         found: Landmarks = need(outputs, "landmarks")
@@ -210,7 +211,7 @@ class Student(BasePipeline):
         return replace(found, score=score.clamp_min(MIN_SCORE))
 
     def _look_in_mirror(self, images: Tensor, compute_maps: ComputeMaps) -> Landmarks:
-        """Return the landmarks of the mirrored images, at their places in the given ones."""
+        """Return the landmarks of the flipped images, in coordinates of the original images."""
         maps, subject_maps = compute_maps(images.flip(-1))
         maps = maps.flip(-1)[:, self._mirrored_order]
         found: Landmarks = need(self.read_maps(maps, subject_maps, images.shape[-2:]), "landmarks")
@@ -243,7 +244,7 @@ class Student(BasePipeline):
         return super().prepare(dataset, cache)
 
     def prepare_export(self) -> dict[str, Any]:
-        """Stop looking in the mirror, which a graph cannot decide; return the window's scales."""
+        """Disable the data-dependent flip, which cannot be exported; return the window scales."""
         self.mirrors = False
         return {"window_scale": float(self.window_scale), "area_scale": float(self.area_scale)}
 
