@@ -195,8 +195,10 @@ def animate(
         return deliver(images, dance.clip, dance.fps, out, paths, precision, reference_frame)
     if is_stored(driving):
         raise ConfigError(f"stored poses drive only a model of people, and {ref} needs the clip.")
-    picture, video = still.read(0), open_clip(driving, whole.background, "driving")
-    crops_picture, crops_only_picture = box is None, False
+    picture = still.read(0)
+    video = open_clip(driving, whole.background, "driving")
+    crops_picture = box is None
+    crops_only_picture = False
     if crop is None and is_face_model:
         crop = any(np.ptp(size) for size in (picture.shape[:2], video.size_of(0)))
     elif crop is None:
@@ -288,7 +290,8 @@ def animate(
     runs = divide(shots[-1].stop, [each.start for each in references])
 
     def iter_shot_outputs() -> Iterator[tuple[Image, Outputs, int]]:
-        pairs, reader = inputs.iter_pairs(), ShotReader(inputs.iter_pairs, runs)
+        pairs = inputs.iter_pairs()
+        reader = ShotReader(inputs.iter_pairs, runs)
         for run, (_, number, found) in zip(runs, references):
             frame, initial = (None, None) if number is None else next(reader.read([number]))
             if follows_face:

@@ -77,7 +77,8 @@ class Drawing:
     """
 
     def __init__(self, model: Any, ref: str | Path, box: Sequence[int] | None = None) -> None:
-        self._model, self._ref = model, ref
+        self._model = model
+        self._ref = ref
         self._any_size = getattr(model, "working_size", None) is not None
         self.preprocess: Preprocess = model.preprocess
         self._choice: dict[str, Crop] = {}
@@ -105,7 +106,8 @@ class Drawing:
 
     def canvas(self, picture: Image) -> Canvas:
         """Return the canvas of a picture; raise ValueError if the box goes beyond it."""
-        size, preprocess = (picture.shape[1], picture.shape[0]), self.preprocess
+        size = (picture.shape[1], picture.shape[0])
+        preprocess = self.preprocess
         check_crop(preprocess.crop, size, "--box, or the model's preprocess.crop")
         if self._any_size:
             return Canvas(picture, preprocess.window(size), preprocess.border)
@@ -132,7 +134,8 @@ class Drawing:
         """Return the canvas, reduced to its window if the model cannot paste into the picture."""
         if self._any_size:
             return canvas
-        size, border = self.preprocess.image_size, cv2.BORDER_REPLICATE
+        size = self.preprocess.image_size
+        border = cv2.BORDER_REPLICATE
         return SquareCanvas(*fit_image(canvas.picture, size, crop=canvas.window, border=border))
 
     def check(self, pictures: Sequence[Image], name: str | Path) -> None:
@@ -180,7 +183,8 @@ class Drawing:
         if model.draws_locally:
             options |= {"where": where, **self._choice}
         seen = [resize(frame, size) for frame in context]
-        frames, last = self.to_tensor(seen)[None], self.to_tensor([canvas.region])
+        frames = self.to_tensor(seen)[None]
+        last = self.to_tensor([canvas.region])
         if draws_own_predictions(model):
             predictions: Iterable[Outputs] = model.iter_predictions(frames, steps, last, **options)
             return predictions

@@ -108,7 +108,8 @@ class FacePair:
                 encoder = self._search.encoder
                 index, face = choose_reference(self.face, clip, track, encoder, prefer_first)
             else:
-                index, face = named, track.face
+                index = named
+                face = track.face
             references.append(ShotReference(shot.start, shot[index], face))
         return references
 
@@ -134,7 +135,8 @@ class FacePair:
         """Yield each shot that has a face, its frames, and the track of its speaker."""
         has_face = False
         for shot in self._shots:
-            clip, named = Clip(partial(self._read, shot), len(shot)), self._find_named(shot)
+            clip = Clip(partial(self._read, shot), len(shot))
+            named = self._find_named(shot)
             tracks = survey_clip(clip, self._search, self._make_tracker, self._driving_box, named)
             if tracks:
                 name = f"the clip from frame {shot.start} on" if shot.start else "the clip"

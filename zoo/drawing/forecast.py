@@ -41,7 +41,8 @@ from zoo.drawing.shots import find_shots
 from zoo.models.model import Model
 from zoo.tracking.inference.inputs import Source
 
-MAX_COLUMNS, ROW_HEIGHT = 8, 320  # limits of the figure of all layers; the height is in pixels
+MAX_COLUMNS = 8  # of the figure of all layers
+ROW_HEIGHT = 320  # maximum height of a row of that figure, in pixels
 FINAL_SECONDS = 0.8  # over which the frame rate at a clip's end is measured
 ASSUMED_FPS = "'{path}' has no timestamps, so it counts as {fps:g} frames per second. Give --fps."
 
@@ -121,7 +122,9 @@ def forecast(
     if fps is None and sees_time and video.stated_fps is None:
         write_line(Finding("assumed_fps", ASSUMED_FPS, "note", path=name, fps=video.fps))
     fps = fps or _measure_final_rate(times) or video.fps
-    stride, least, most = 1, model.frames, model.frames
+    stride = 1
+    least = model.frames
+    most = model.frames
     if sees_time:
         stride, least, most = model.choose_frames(fps)
         options |= {"fps": fps, "stride": stride}
@@ -175,7 +178,9 @@ def forecast(
 
 def _read_context(video: Recording, drawing: Drawing, most: int) -> tuple[list[Image], Image, int]:
     """Return small copies of a clip's last frames, the full last frame, and the clip's length."""
-    context, last, length = deque[Image](maxlen=most), np.empty((0, 0, 3), np.uint8), 0
+    context = deque[Image](maxlen=most)
+    last = np.empty((0, 0, 3), np.uint8)
+    length = 0
     # Downscale only the end of a long clip, unless its header overstates its length.
     for start in dict.fromkeys((max(video.expected_length - 2 * most, 0), 0)):
         context.clear()
@@ -199,7 +204,8 @@ def _parse_condition(model: Model, ref: str, condition: Choice) -> dict[str, Any
 
 def _draw_figure(model: Model, canvas: Canvas, steps: Iterable[Outputs], count: int) -> Image:
     """Return rows of the landmarks, the layers and the renders of evenly spaced steps."""
-    chosen, moments = np.linspace(0, count - 1, MAX_COLUMNS).round(), []
+    chosen = np.linspace(0, count - 1, MAX_COLUMNS).round()
+    moments = []
     layers = [name for name in ("mask", "foreground") if name in find_layer_names(model)]
     edges = model.keypoints["edges"]
     for outputs in (each for step, each in enumerate(steps) if step in chosen):

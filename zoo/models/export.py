@@ -70,7 +70,8 @@ class Detector(nn.Module):
 
     def __init__(self, pipeline: Any, outputs: Sequence[str]) -> None:
         super().__init__()
-        self.pipeline, self.outputs = pipeline, tuple(outputs)
+        self.pipeline = pipeline
+        self.outputs = tuple(outputs)
 
     def forward(self, images: Tensor) -> Batch:
         landmarks = self.pipeline.predict(images).landmarks

@@ -29,7 +29,8 @@ def trace_entrance(frames: Tensor, pose: Landmarks, mask: Tensor) -> list[Landma
     """
     if len(frames) < 2 or (step := _measure_step(frames[-1 - MATCHED_FRAMES :], mask)) is None:
         return []
-    poses, is_trunk = [], torch.zeros_like(pose.xy[..., 0])
+    poses = []
+    is_trunk = torch.zeros_like(pose.xy[..., 0])
     is_trunk[:, TRUNK_JOINTS] = 1
     for age in range(len(frames) - 1, 0, -1):
         shift = pose.xy.new_tensor((-age * step, 0))
@@ -45,7 +46,8 @@ def _measure_step(frames: Tensor, mask: Tensor) -> float | None:
     """Return the masked pixels' horizontal shift per frame in normalized coordinates, or None."""
     *earlier, last = resize(frames.float(), mask.shape[-2:])
     width = mask.shape[-1]
-    reach, errors = max(round(MAX_STEP * width), 1), {}
+    reach = max(round(MAX_STEP * width), 1)
+    errors = {}
     for step in range(-reach, reach + 1):
         total, area = mask.new_zeros(()), mask.new_zeros(())
         for age, frame in enumerate(reversed(earlier), 1):

@@ -97,7 +97,8 @@ class LivePredictor:
         device: str | None = None,
         num_individuals: int | None = None,
     ) -> None:
-        self._bgr, self._num_crowded = bgr, 0
+        self._bgr = bgr
+        self._num_crowded = 0
         examples = [] if example is None else [self._to_frame(example)]
         predictor = make_predictor(
             model, device, min_score=min_score, num_individuals=num_individuals
@@ -216,7 +217,8 @@ class LivePredictor:
 
     def _check_example(self, example: Frame) -> None:
         """Warn if the example scores too low; correct the zoom if red and blue are swapped."""
-        detection, pose = self._chain.detection, self._chain.pose
+        detection = self._chain.detection
+        pose = self._chain.pose
         if not isinstance(detection, TopDown):
             return
         score = score_frames(detection, pose, [example], self.zoom)

@@ -234,7 +234,8 @@ class Predictor:
                     f"{name} needs a detector and a tracker such as {DEFAULT_TRACKER} to use "
                     "--identities. Leave that out, or fit the model again."
                 )
-            keypoints, has_regions = list(model.keypoints["names"]), regions is not None
+            keypoints = list(model.keypoints["names"])
+            has_regions = regions is not None
             self._identities = GivenIdentities.read(
                 identities, keypoints, num_individuals, has_regions
             )
@@ -327,7 +328,8 @@ class Predictor:
         pose = PoseEstimator(
             model, self.batch_size, num_peaks, plan.autocasts, options, plan.precision
         )
-        thresholds, num_samples = model.predict_thresholds, NUM_ZOOM_FRAMES
+        thresholds = model.predict_thresholds
+        num_samples = NUM_ZOOM_FRAMES
         interval = (
             (self.flow_interval or thresholds.flow_interval) if is_video and look_ahead else 1
         )
@@ -380,7 +382,8 @@ class Predictor:
             self._layout.check_size(recording.size, recording.path)
         with eval_mode(self.model):
             prediction = self._run(recording, name, resume_files or {}, proofread)
-        tracks, problems = prediction.tracks, prediction.problems
+        tracks = prediction.tracks
+        problems = prediction.problems
         if self._layout is not None:
             for size in () if tracks.sizes is None else np.unique(tracks.sizes, axis=0).tolist():
                 self._layout.check_size(size, recording.path)
@@ -403,7 +406,8 @@ class Predictor:
             report_ignored(recording.path, "--flow-interval", reason)
         plan = self._choose_precision(recording, resume_files)
         searches = self._make_searches(recording, is_video, plan)
-        points, seen = [], []
+        points = []
+        seen = []
         for clip in recording.clips:
             log = self._open_log(searches[0].chain, recording, clip, resume_files.get(clip))
             by_region, cuts = estimate_clip(searches, recording, clip, log, is_video)
@@ -497,7 +501,8 @@ class Predictor:
         proofread: Labels | None,
     ) -> _Tracked:
         """Assign a clip's estimates to individuals; ``by_region`` is emptied to free memory."""
-        length, thresholds = len(by_region[0].counts), self.model.predict_thresholds
+        length = len(by_region[0].counts)
+        thresholds = self.model.predict_thresholds
         predicted = recording.predicted_frames(length)
         report_cuts(recording, cuts if predicted is None else predicted[list(cuts)].tolist())
         given = self._identities.select(recording, length, proofread)
@@ -505,9 +510,12 @@ class Predictor:
             predicted_sizes(recording, length) if searches[0].chain.detection.is_top_down else None
         )
         fps = self._find_fps(recording)
-        columns, followed, switches = list[Array](), [], list[tuple[int, PossibleIdSwitch]]()
+        columns = list[Array]()
+        followed = []
+        switches = list[tuple[int, PossibleIdSwitch]]()
         for search in searches:
-            estimates, chain = by_region.pop(0), search.chain  # an hour has hundreds of MB
+            estimates = by_region.pop(0)  # an hour has hundreds of MB
+            chain = search.chain
             estimates = estimates.select(find_present(estimates, thresholds, is_video, cuts))
             search.check(recording, estimates, is_video)
             tracking = replace(search.tracking, cuts=cuts)
@@ -521,8 +529,10 @@ class Predictor:
             # Switches from different regions are not comparable, so they are merged by rank.
             moments = identities.possible_switches
             switches += enumerate(renumber_switch(each, predicted, first) for each in moments)
-            individuals, count = identities.individuals, tracking.num_individuals
-            names, is_person = self.model.keypoints["names"], self._checks_skeleton(chain)
+            individuals = identities.individuals
+            count = tracking.num_individuals
+            names = self.model.keypoints["names"]
+            is_person = self._checks_skeleton(chain)
             if is_person and given is None:
                 individuals = drop_intruders(
                     estimates, individuals, names, fps or DEFAULT_FPS, cuts

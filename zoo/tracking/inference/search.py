@@ -60,12 +60,14 @@ class Search:
 
     def check(self, recording: Recording, estimates: Estimates, is_video: bool) -> None:
         """Report missing animals or a sideways video; disable tracking for unrelated images."""
-        name, tracking = self.name, self.tracking
+        name = self.name
+        tracking = self.tracking
         noun = noun_of(self.chain.pose.model)
         if not len(estimates.scores) and self.chain.detection.is_top_down:
             message = "{name}: no {noun} was found. If it shows one, it needs labels."
             if head := getattr(self.chain.pose.model.instance_detector, "noun", None):
-                noun, message = noun._replace(one=head), NO_HEAD_FOUND
+                noun = noun._replace(one=head)
+                message = NO_HEAD_FOUND
             if noun is PERSON:
                 message += " The bundled models often miss people whose chest is not in the frame."
             write_line(Finding("nothing_found", message, "info", name=name, noun=noun.one))
@@ -106,13 +108,15 @@ def estimate_clip(
     Returns:
         The estimates of each search, and the frames that follow a cut.
     """
-    count, num_stored = len(searches), len(log)
+    count = len(searches)
+    num_stored = len(log)
     chains = [search.chain for search in searches]
     # A resumed run starts at a task boundary, so that it has the same keyframes.
     size = recording.size or (1, 1)  # the tasks of crops do not depend on it
     first = num_stored // count
     first -= first % math.lcm(*(chain.frames_per_task(size) for chain in chains))
-    cuts, opening = CutDetector(), 0
+    cuts = CutDetector()
+    opening = 0
     if is_video and not recording.is_prepared:
         frames = watch_cuts(recording.iter_frames(clip, 0), cuts)
         # Cuts are not stored, so a resumed run finds them again.
@@ -167,7 +171,8 @@ def choose_pose_search(model: Model) -> PoseSearch | None:
 
 def with_shortcuts(chain: Chain, looks_ahead: bool) -> Chain:
     """Return the chain with the options that skip the detector on some frames of a video."""
-    detection, pose = chain.detection, chain.pose
+    detection = chain.detection
+    pose = chain.pose
     assert isinstance(detection, TopDown)
     is_single = detection.num_individuals == 1
     can_follow = detection.detector.resolves_contacts and pose.takes_guides

@@ -124,10 +124,16 @@ class Articulated(RenderingPipeline):
         super().__init__()
         if compositor.in_channels != 4:
             raise ValueError("the compositor must take an opacity, as compositors/inpaint does.")
-        self.encoder, self.bottleneck, self.part_encoder = encoder, bottleneck, part_encoder
-        self.motion, self.decoder, self.compositor = motion, decoder, compositor
-        self.instance_detector, self.working_size = instance_detector, image_size
-        self.calibration, self.min_mean_score = calibration, min_mean_score
+        self.encoder = encoder
+        self.bottleneck = bottleneck
+        self.part_encoder = part_encoder
+        self.motion = motion
+        self.decoder = decoder
+        self.compositor = compositor
+        self.instance_detector = instance_detector
+        self.working_size = image_size
+        self.calibration = calibration
+        self.min_mean_score = min_mean_score
         self.predict_thresholds = PredictThresholds.from_mapping(predict_thresholds)
         self.edges = [(a, b) for a, b in edges]
         found = {"landmarks", "landmarks.score", "landmarks.prob"}
@@ -199,7 +205,8 @@ class Articulated(RenderingPipeline):
 
     def _find_or_warn(self, pictures: Tensor) -> Landmarks:
         """Like `find_subject`, but if no person is found, warn and treat the picture as a crop."""
-        finder, poses = self._make_finder(), []
+        finder = self._make_finder()
+        poses = []
         for picture in pictures.split(1):
             if (pose := finder.find(picture)) is None:
                 warn(Finding("no_person", NOBODY, where="the picture"), stacklevel=3)
@@ -257,7 +264,8 @@ class Articulated(RenderingPipeline):
             (B, 3 or 4, H, W) -> function from Landmarks of B poses, or any number if B = 1, to
             Outputs
         """
-        source_pose, told = source_pose or self._find_or_warn(source[:, :3]), set()
+        source_pose = source_pose or self._find_or_warn(source[:, :3])
+        told = set()
         render = self._make_renderer(source, source_pose)
 
         @torch.no_grad()

@@ -91,12 +91,14 @@ class HeadForecast(Heads):
         """
         if len(last) != 1:
             raise ValueError(f"iter_forecast takes one clip, not {len(last)}. Call it for each.")
-        [found], size = self._find_boxes(last, where, box), self.working_size
+        [found] = self._find_boxes(last, where, box)
+        size = self.working_size
         crop = Crop(self.image_pipeline, at_least_float32(last), found, size)
         clip = [*(resize(frame[None], last.shape[-2:]) for frame in frames[0, :-1]), last]
         seen = torch.stack([crops.cut(frame, found, size) for frame in clip], dim=1)
         window = crops.to_window(found, last)
-        start, drawn = self.find_landmarks(seen[:, -1]).xy, None
+        start = self.find_landmarks(seen[:, -1]).xy
+        drawn = None
         for outputs in self.image_pipeline.iter_predictions(seen, steps, crop.image, condition):
             if drawn is None or (outputs.landmarks.xy - start).norm(dim=-1).max() <= MAX_TRAVEL:
                 pose = crops.to_picture(outputs.landmarks, window)

@@ -113,11 +113,15 @@ class Heads(RenderingPipeline):
             raise ValueError("tta_flip_pairs needs bottlenecks/near_prior. Leave it out.")
         self.image_pipeline: Any = image_pipeline
         self.tta_flip_pairs = tta_flip_pairs
-        self.instance_detector, self.working_size = instance_detector, image_size
-        self.motion, self.tracker, self.edges = motion, tracker, [(a, b) for a, b in edges]
+        self.instance_detector = instance_detector
+        self.working_size = image_size
+        self.motion = motion
+        self.tracker = tracker
+        self.edges = [(a, b) for a, b in edges]
         self.predict_thresholds = PredictThresholds.from_mapping(predict_thresholds)
         self.layer_names = find_layer_names(image_pipeline) if motion is None else ()
-        self.fills, self.infers = self.image_pipeline.fills, self.image_pipeline.infers
+        self.fills = self.image_pipeline.fills
+        self.infers = self.image_pipeline.infers
 
     @staticmethod
     def connect_parts(wiring: Wiring) -> None:
@@ -160,7 +164,8 @@ class Heads(RenderingPipeline):
             xy: Tensor = need(predict_with_grad(self.image_pipeline, crops), "landmarks").xy
             return xy
 
-        pose, usual = need(outputs, "landmarks"), self.image_pipeline.bottleneck.centres
+        pose = need(outputs, "landmarks")
+        usual = self.image_pipeline.bottleneck.centres
         xy = look_again(look, images, pose.xy, usual, self.tta_flip_pairs)
         return replace(outputs, landmarks=replace(pose, xy=xy))
 
@@ -293,7 +298,8 @@ class Heads(RenderingPipeline):
     def _make_painter(self, picture: Tensor, pose: Landmarks) -> Callable[[Landmarks], Outputs]:
         if self.motion is not None:
             return make_warper(self.motion, picture, pose)
-        window, pipeline = pose.extra["window"][0], Rendering(self.image_pipeline)
+        window = pose.extra["window"][0]
+        pipeline = Rendering(self.image_pipeline)
         box = crops.to_box(crops.to_head(window, picture.shape[:-3:-1]))
         crop = Crop(pipeline, picture, box, self.working_size)
         render = pipeline.renderer(crop.image)

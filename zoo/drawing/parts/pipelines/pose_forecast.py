@@ -55,8 +55,8 @@ from zoo.tracking.people.anatomy import (
 
 MIN_STATES = 2  # the fewest states that show a motion
 MARGIN = 0.04  # of the crop around a person; what the mask misses within it is removed too
-# In states: the span over which the camera's zoom is measured, and the time constant of its decay.
-ZOOM_SPAN, ZOOM_DECAY = 3, 15
+ZOOM_SPAN = 3  # states over which the camera's zoom is measured
+ZOOM_DECAY = 15  # states after which the zoom has slowed to 1/e
 MIN_ZOOM = 0.002  # per state; a slower zoom cannot be told from camera shake
 MAX_RISE = 0.1  # of a body's height, by which a runner's feet leave the ground
 MAX_STRAY = 0.04  # the share of the legs' pixels that may lie far from their bones
@@ -149,7 +149,8 @@ class PoseForecast(Articulated):
             raise ValueError(
                 "the predictor must take weighted states, as predictors/pose_mlp does."
             )
-        self.predictor, self.frame_rate = predictor, frame_rate
+        self.predictor = predictor
+        self.frame_rate = frame_rate
         self.context = self.frames = context
         self.fills = frozenset({"states", "true_states"})
         self.infers = self.fills | {"frames"}
@@ -298,7 +299,8 @@ class PoseForecast(Articulated):
         read_whole: Callable[[int], Tensor],
     ) -> Iterator[Outputs]:
         """Yield the forecast of a clip; ``moments`` (T,) are its times in states, ending at 0."""
-        least, length = _count_frames(MIN_STATES, interval * stride), len(clip)
+        least = _count_frames(MIN_STATES, interval * stride)
+        length = len(clip)
         numbers, moments = skip_repeats(clip, moments, least)
         clip = clip[numbers] if len(numbers) < length else clip
         if poses := self._follow(clip):
@@ -316,7 +318,8 @@ class PoseForecast(Articulated):
         skipped = _count_misread(poses[least - 1 :])
         clip = clip[-len(poses) :][: len(poses) - skipped]
         poses, moments = poses[: len(clip)], moments[-len(poses) :][: len(clip)]
-        pose, times = poses[-1], interval * torch.arange(1, steps + 1) - float(moments[-1])
+        pose = poses[-1]
+        times = interval * torch.arange(1, steps + 1) - float(moments[-1])
         seen = _to_states(poses, clip)
         count = max(int(round(np.ptp(moments), 6)) + 1, MIN_STATES)
         wanted = moments[-1] - np.arange(count)[::-1]
@@ -346,7 +349,8 @@ class PoseForecast(Articulated):
     @torch.no_grad()
     def _follow(self, clip: Tensor) -> list[Landmarks]:
         """Return the poses of the last frames (T, 3, H, W), as far back as the person is found."""
-        finder, poses = self._make_finder(), list[Landmarks]()
+        finder = self._make_finder()
+        poses = list[Landmarks]()
         pose = finder.find(clip[-1:])
         for earlier in reversed(range(len(clip) - 1)):
             if pose is None:
@@ -391,7 +395,8 @@ def _draw_mask(pose: Landmarks, clip: Tensor) -> Tensor:
 
 def _continue_zoom(drawn: Outputs, xy: Tensor, zoom: float, time: float) -> Outputs:
     """Return a render, its layers and its joints (1, K, 2) after a zoom has gone on for a time."""
-    image, layers = need(drawn, "render"), drawn.layers
+    image = need(drawn, "render")
+    layers = drawn.layers
     if abs(zoom) < MIN_ZOOM:
         return Outputs(render=image, layers=layers, landmarks=Landmarks(xy=xy))
     scale = math.exp(zoom * ZOOM_DECAY * (1 - math.exp(-time / ZOOM_DECAY)))

@@ -219,13 +219,15 @@ class Lessons:
         for index, (keyframe, mask) in enumerate(views):
             if keyframe.number in self.course.taught:
                 continue
-            image, scale = keyframe.image(), _measure_scale(keyframe)
+            image = keyframe.image()
+            scale = _measure_scale(keyframe)
             # The detector is slow, so use only the first keyframe, on which it has already run.
             boxes = [_scale(box, scale) for box in self._detect(keyframe)] if index == 0 else []
             if observer is not None:
                 boxes += [each.box for each in observer.list_candidates(image) if each.is_present]
             rivals = [box for box in boxes if _is_apart(box, _scale(mask.box, scale))]
-            pixels, window = mask.pixels.astype(np.float32), _scale(mask.window, scale)
+            pixels = mask.pixels.astype(np.float32)
+            window = _scale(mask.window, scale)
             if example := make_example(image, pixels, window, rivals=rivals):
                 self.course.examples.append(example)
                 self.course.taught.append(keyframe.number)

@@ -29,7 +29,8 @@ from zoo.tracking.finders.students.examples import load_examples, save_examples
 from zoo.tracking.finders.students.following import Observer
 from zoo.tracking.finders.students.lessons import Course, Lessons
 
-EXAMPLES_FILE, FRAMES_FILE = "examples.npz", "frames.json"
+EXAMPLES_FILE = "examples.npz"
+FRAMES_FILE = "frames.json"
 TRAINED_PARTS = ("encoder", "subject_head")
 
 

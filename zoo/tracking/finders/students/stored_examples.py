@@ -51,7 +51,8 @@ def to_example(
         return None
     window = store.window(*place)
     if frame is None:
-        frame, is_alone = store.image(*place), False
+        frame = store.image(*place)
+        is_alone = False
         window = (0, 0, frame.shape[1], frame.shape[0])
     xy = to_pixels(points[:, :2], fit_affine((0, 0), crop=window))
     return make_example(frame, mask, window, np.column_stack((xy, points[:, 2])), is_alone)

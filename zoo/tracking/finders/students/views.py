@@ -56,7 +56,9 @@ class _Window(NamedTuple):
 
     def affine(self, size: int) -> Array:
         """Return the map (2, 3) from pixels of the example to those of a view of this size."""
-        cos, sin, sign = np.cos(self.angle), np.sin(self.angle), -1 if self.is_mirrored else 1
+        cos = np.cos(self.angle)
+        sin = np.sin(self.angle)
+        sign = -1 if self.is_mirrored else 1
         linear = size / self.side * np.array([[sign * cos, -sin], [sign * sin, cos]])
         return np.column_stack((linear, (size - 1) / 2 - linear @ self.center))
 
@@ -141,7 +143,8 @@ class Views:
         if not self.examples[index].share:
             view = np.dstack((self._draw_background(rng), np.zeros((self._size,) * 2, np.uint8)))
             return self._to_item(_degrade(view, rng), index, window, presence=0.0)
-        pixels, widest = self._decode(index), MAX_WIDENING * window.side
+        pixels = self._decode(index)
+        widest = MAX_WIDENING * window.side
         window = self._choose_elsewhere(index, window, rng)
         view = self._cut(index, window)
         area = cv2.sumElems(view)[3] * (window.side / self._size) ** 2
@@ -152,7 +155,8 @@ class Views:
 
     def _choose_elsewhere(self, index: int, around: _Window, rng: np.random.Generator) -> _Window:
         """Return a hard negative window, given the window ``around`` the subject."""
-        pixels, rivals = self._decode(index), self.examples[index].rivals
+        pixels = self._decode(index)
+        rivals = self.examples[index].rivals
         if rivals and rng.random() < RIVAL_SHARE:
             box = rivals[int(rng.integers(len(rivals)))]
             return self._jitter(_Window(box_centers(box), self._scales[index] * max(box[2:])), rng)
@@ -231,7 +235,8 @@ class Views:
         return pixels
 
     def _to_item(self, view: Array, index: int, window: _Window, presence: float) -> dict[str, Any]:
-        points, affine = self.examples[index].points, window.affine(self._size)
+        points = self.examples[index].points
+        affine = window.affine(self._size)
         xy = from_pixel(points[:, :2] @ affine[:, :2].T + affine[:, 2], self._size)
         is_shown = (np.abs(xy) <= 1).all(axis=1) & (presence == 1)
         image = np.ascontiguousarray(view[..., :3])

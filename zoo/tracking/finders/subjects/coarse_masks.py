@@ -59,7 +59,8 @@ def find_coarse_masks(
         ]
     )
     scores = _normalize(classifier.fit([each > SEED_SCORE for each in seeds]))
-    anchor, region = None, None
+    anchor = None
+    region = None
     if prompt is not None:
         anchor = next(i for i, each in enumerate(keyframes) if each.number == prompt.frame)
         cues = scores[anchor], salient[anchor], moving[anchor]

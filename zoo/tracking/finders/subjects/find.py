@@ -306,10 +306,12 @@ def _meets_prompt(tracks: list[SubjectTrack], prompt: Prompt) -> bool:
             continue
         box = tuple(track.boxes[t].tolist())
         mask = (track.masks[t] if track.masks else None) or Mask(np.ones(PROMPT_SIZE), box)
-        window, min_share = prompt.box, MIN_PROMPT_SHARE
+        window = prompt.box
+        min_share = MIN_PROMPT_SHARE
         if prompt.is_point:
             side = max(2 * PROMPT_TOLERANCE * max(box[2:]), 1)
-            window, min_share = window_around(prompt.center, (side, side)), 0.0
+            window = window_around(prompt.center, (side, side))
+            min_share = 0.0
         if draw_mask(mask, window, PROMPT_SIZE).mean() > min_share:
             return True
     return False

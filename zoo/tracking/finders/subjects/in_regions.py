@@ -34,7 +34,8 @@ def find_in_region(
     size = np.array(region.mask.shape[::-1])
     squares = np.tile([*(size - size.max()) / 2, size.max(), size.max()], (num_frames, 1))
     tracks = found.tracks or [SubjectTrack(start=0, boxes=squares, crops=squares)]
-    kept, counts = [], np.zeros(num_frames, int)
+    kept = []
+    counts = np.zeros(num_frames, int)
     for track in sorted(tracks, key=lambda track: -len(track.boxes)):
         frames = slice(track.start, track.frames.stop)
         if counts[frames].max() < region.animals:

@@ -69,7 +69,9 @@ class PatchClassifier:
             labels: (h, w) from 0 to 1 for each image; None for one that is only to be scored.
         """
         size = self._features[0].shape[1] + 1
-        gram, moments, count = torch.zeros(size, size), torch.zeros(size), 0
+        gram = torch.zeros(size, size)
+        moments = torch.zeros(size)
+        count = 0
         for index, values in enumerate(labels):
             if values is not None:
                 rows = self._rows(index)

@@ -97,7 +97,8 @@ def _cut_view(image: Array, size: tuple[int, int], window: Array) -> Array:
     affine = np.linalg.solve(to_frame, window_affine(window.tolist(), (VIEW_SIZE, VIEW_SIZE)))
     if affine[0, 0] > 1.5:  # against aliasing
         image = cv2.GaussianBlur(image, (0, 0), affine[0, 0] / 3)
-    flags, border = cv2.INTER_LINEAR | cv2.WARP_INVERSE_MAP, cv2.BORDER_REPLICATE
+    flags = cv2.INTER_LINEAR | cv2.WARP_INVERSE_MAP
+    border = cv2.BORDER_REPLICATE
     return cv2.warpAffine(image, affine[:2], (VIEW_SIZE,) * 2, flags=flags, borderMode=border)
 
 

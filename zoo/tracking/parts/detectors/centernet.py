@@ -67,9 +67,12 @@ class CenterNet(nn.Module):
                 f"input_side={input_side} and the ascending crop_sides={crop_sides} must be sizes "
                 "in pixels."
             )
-        self.encoder, self.input_side = encoder, input_side
-        self.crop_sides, self.single = crop_sides, single
-        self.resolves_contacts, self.any_size = resolves_contacts, any_size
+        self.encoder = encoder
+        self.input_side = input_side
+        self.crop_sides = crop_sides
+        self.single = single
+        self.resolves_contacts = resolves_contacts
+        self.any_size = any_size
 
     def forward(self, batch: Batch) -> Outputs:
         """Return ``center_logits`` and ``log_sides`` (B, h, w) in ``extra``."""
@@ -111,7 +114,8 @@ class CenterNet(nn.Module):
             parameter = next(self.parameters())
             images = torch.from_numpy(image).to(parameter.device)[None].movedim(-1, 1) / 255
             maps = self(Batch(driving=images.to(parameter.dtype))).extra
-            heatmap, log_sides = maps["center_logits"].float().sigmoid(), maps["log_sides"].float()
+            heatmap = maps["center_logits"].float().sigmoid()
+            log_sides = maps["log_sides"].float()
             return torch.cat((heatmap, log_sides)).cpu().numpy()
         tiles = []
         for start in range(0, length, TILE_SIDE):

@@ -56,7 +56,10 @@ class Features:
     ) -> None:
         if not layers or interval <= 0:
             raise ValueError("layers must not be empty, and interval must be above 0.")
-        self.name, self.weights, self.layers, self.interval = name, weights, layers, interval
+        self.name = name
+        self.weights = weights
+        self.layers = layers
+        self.interval = interval
 
     def find(self, recording: Recording) -> Subjects:
         """Return the subject, with a track for each shot and each time that it comes into view.

@@ -27,8 +27,10 @@ MAX_REJECTED = 5  # proposals in a row, after which the weaker ones of a frame a
 MAX_OVERLAP = 0.5
 MAX_ZOOM_IN = 2.0  # a small frame is enlarged by this factor at most
 CONTEXT = 2  # size of the crop in which a proposal is refined, relative to the proposal
-MAX_MEASUREMENTS, SETTLED_CHANGE = 4, 0.04  # the proposer errs towards its typical size
-NUM_PATCHES, BATCH_SIZE = 1200, 32  # images on which the subspace is fitted, and crops per batch
+MAX_MEASUREMENTS = 4  # the proposer errs towards its typical size
+SETTLED_CHANGE = 0.04  # relative change of size below which a proposal has converged
+NUM_PATCHES = 1200  # images on which the subspace is fitted
+BATCH_SIZE = 32
 NUM_COMMON = 4  # principal directions of the backgrounds that are removed from the subspace
 
 
@@ -79,8 +81,12 @@ class Heads(nn.Module):
                 f"margin must be above 0 and at most {MAX_MARGIN}, max_side from 1 to {MAX_SIDE}, "
                 "and rank above 0."
             )
-        self.proposer, self.encoder, self.fills = proposer, encoder, proposer.fills
-        self.noun, self.margin, self.max_side = noun, margin, max_side
+        self.proposer = proposer
+        self.encoder = encoder
+        self.fills = proposer.fills
+        self.noun = noun
+        self.margin = margin
+        self.max_side = max_side
         self._side = round(proposer.input_side)
         self.register_buffer("subspace", torch.zeros(rank, encoder.out_channels))
 
@@ -98,7 +104,9 @@ class Heads(nn.Module):
         return [self._find_in_frame(frame, min_score) for frame in frames]
 
     def _find_in_frame(self, frame: Array, min_score: float) -> Detections:
-        heads, rejected, num_failures = np.zeros((0, 4)), np.zeros((0, 3)), 0
+        heads = np.zeros((0, 4))
+        rejected = np.zeros((0, 3))
+        num_failures = 0
         for proposal in self._propose(frame):
             if num_failures == MAX_REJECTED:
                 break
@@ -109,16 +117,20 @@ class Heads(nn.Module):
             feature = self._describe([_cut(frame, square, self._side)[0]])
             score = float((feature @ self.subspace.T.to(feature)).square().sum().clamp_max(1))
             if score >= min_score:
-                heads, num_failures = np.vstack((heads, (*square, score))), 0
+                heads = np.vstack((heads, (*square, score)))
+                num_failures = 0
             else:
-                rejected, num_failures = np.vstack((rejected, square)), num_failures + 1
+                rejected = np.vstack((rejected, square))
+                num_failures = num_failures + 1
         found: Array = heads[np.argsort(-heads[:, 3], kind="stable")].astype(np.float32)
         return Detections(found[:, :2], np.float32(self.margin) * found[:, 2], found[:, 3])
 
     def _propose(self, frame: Array) -> Array:
         """Return squares (N, 3), each x, y and side in pixels, the surest first."""
         size = np.array(frame.shape[1::-1])
-        scale, image, rows = min(self.max_side / size.max(), MAX_ZOOM_IN), frame, list[Array]()
+        scale = min(self.max_side / size.max(), MAX_ZOOM_IN)
+        image = frame
+        rows = list[Array]()
         while not rows or scale * size.min() >= self._side / 2:
             level_size = np.maximum(np.rint(scale * size), 1).astype(int)
             image = resize_by_halving(image, *level_size.tolist())
@@ -171,17 +183,21 @@ class Heads(nn.Module):
         """
         if self.subspace.any():
             return
-        rng, heads, others = np.random.default_rng(0), [], []
+        rng = np.random.default_rng(0)
+        heads = []
+        others = []
         for index in rng.integers(len(dataset), size=min(NUM_PATCHES, 8 * len(dataset))).tolist():
             item = dataset.sample(index, rng)
-            image, boxes = item["target"], item["boxes"][item["boxes"][:, 2] > 0]
+            image = item["target"]
+            boxes = item["boxes"][item["boxes"][:, 2] > 0]
             squares = (boxes + np.array((1, 1, 0))) * len(image) / 2 - (0.5, 0.5, 0)
             is_whole = np.abs(boxes[:, :2]).max(axis=1) + boxes[:, 2] / 2 < 1
             heads += [_cut(image, square, self._side)[0] for square in squares[is_whole]]
             other = np.append(rng.uniform(0.2, 0.8, 2) * len(image), self._side)
             if not _overlaps(other * (1, 1, CONTEXT), squares):
                 others.append(_cut(image, other, self._side)[0])
-        features, common = self._describe(heads), self._describe(others)
+        features = self._describe(heads)
+        common = self._describe(others)
         common = torch.linalg.svd(common, full_matrices=False).Vh[:NUM_COMMON]
         directions = torch.linalg.svd(features - features @ common.T @ common, False).Vh
         rank = min(len(self.subspace), len(directions))

@@ -214,7 +214,8 @@ def _subtract(recording: Recording, background: Array, threshold: float) -> _Det
 
 def _link(found: _Detections, fps: float, is_static: bool) -> tuple[list[Track], bool]:
     """Return the tracks, and whether several subjects move at a time."""
-    detections, patience = found.blobs, max(round(0.5 * fps), 2)
+    detections = found.blobs
+    patience = max(round(0.5 * fps), 2)
     multiple = is_static and has_several_subjects(detections, patience)
     if is_static and not multiple:  # each subject may consist of several blobs
         max_distance = MAX_PART_DISTANCE * typical_size(detections)[0]
@@ -256,7 +257,8 @@ def _locate(picture: Array, scene: Array | None, threshold: float, side: float) 
     blobs = mask_blobs(subtract_background(small, scene, threshold).mask)
     if not blobs or max(blobs[0].width, blobs[0].height) >= MAX_LOCATED_LENGTH * side:
         return None
-    blob, scale = blobs[0], picture.shape[1] / small.shape[1]
+    blob = blobs[0]
+    scale = picture.shape[1] / small.shape[1]
     box = boxes_around(np.array([blob.x, blob.y]) + 0.5, np.array([blob.width, blob.height]))
     return tuple((scale * box).tolist())
 

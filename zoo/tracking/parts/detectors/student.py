@@ -118,7 +118,8 @@ class Student:
         )
         if min(frames_per_round, max_rounds) < 1:
             raise ValueError("frames_per_round and max_rounds must be 1 or more.")
-        self.classes, self.candidates = classes, self._tracked.candidates
+        self.classes = classes
+        self.candidates = self._tracked.candidates
         self.min_seconds = min_seconds
         self.config = config
         self.frames_per_round = frames_per_round

@@ -93,11 +93,15 @@ class Ensemble(Detector):
         super().__init__(encoder=encoder, bottleneck=bottleneck, tta_rotations=tta_rotations)
         if not 0 <= feature_weight <= 1:
             raise ValueError(f"feature_weight={feature_weight} must be from 0 to 1.")
-        self.feature_encoder, self.prior = feature_encoder, prior
+        self.feature_encoder = feature_encoder
+        self.prior = prior
         self.feature_weight = 0.0 if feature_encoder is None else feature_weight
-        self.tta_flip_pairs, self.calibration = tta_flip_pairs, calibration
-        self.min_mean_score, self.instance_detector = min_mean_score, instance_detector
-        self.tracker, self.edges = tracker, [(a, b) for a, b in edges]
+        self.tta_flip_pairs = tta_flip_pairs
+        self.calibration = calibration
+        self.min_mean_score = min_mean_score
+        self.instance_detector = instance_detector
+        self.tracker = tracker
+        self.edges = [(a, b) for a, b in edges]
         self.predict_thresholds = PredictThresholds.from_mapping(predict_thresholds)
         self.fills = self.infers = self.infers | {"landmarks.score"}
 
@@ -153,7 +157,8 @@ class Ensemble(Detector):
         maps = self._encode_maps(images).contiguous()
         found = self.bottleneck(maps)
         mass, score = self._score([(1.0, maps)], found.xy)
-        found, unsure = replace(found, score=score), mass.amin(dim=1) < enough
+        found = replace(found, score=score)
+        unsure = mass.amin(dim=1) < enough
         if unsure.any():
             step = self.predict_thresholds.tta_rotation_step
             better = self.decode([(1.0, self._add_rotations(images[unsure], maps[unsure], step))])

@@ -78,9 +78,11 @@ class FrozenFeatures(Detector):
             raise ValueError("a teacher needs a teacher_warp, such as warps/similarity.")
         self.encoder.backbone.requires_grad_(False).eval()
         self.teacher: Any = teacher
-        self.teacher_warp, self.max_disagreement = teacher_warp, max_disagreement
+        self.teacher_warp = teacher_warp
+        self.max_disagreement = max_disagreement
         self.num_unlabelled = num_unlabelled
-        self.augmentation, self.num_views = augmentation or (), num_views
+        self.augmentation = augmentation or ()
+        self.num_views = num_views
         self.fills = self.infers | {"earlier_landmarks"}
 
     def train(self, mode: bool = True) -> FrozenFeatures:
@@ -159,8 +161,10 @@ class _Views:
     """An in-memory dataset of views, with the skeleton of the original dataset."""
 
     def __init__(self, items: list[dict[str, Any]], dataset: Any) -> None:
-        self.items, self.keypoint_names = items, dataset.keypoint_names
-        self.edges, self.flip_pairs = dataset.edges, dataset.flip_pairs
+        self.items = items
+        self.keypoint_names = dataset.keypoint_names
+        self.edges = dataset.edges
+        self.flip_pairs = dataset.flip_pairs
 
     def __len__(self) -> int:
         return len(self.items)

@@ -133,8 +133,10 @@ class Student(BasePipeline):
         min_mean_score: float | None = None,
     ) -> None:
         super().__init__()
-        self.encoder, self.bottleneck = encoder, bottleneck
-        self.calibration, self.min_mean_score = calibration, min_mean_score
+        self.encoder = encoder
+        self.bottleneck = bottleneck
+        self.calibration = calibration
+        self.min_mean_score = min_mean_score
         self._mirrored_order = flip_order(num_landmarks, flip_pairs)
         self.subject_head = nn.Conv2d(
             feature_channels, MASK_UPSAMPLING**2 + NUM_IMAGE_LOGITS, 3, padding=1
