@@ -62,8 +62,8 @@ class Heads(RenderingPipeline):
         image_size: side of the crops.
         motion: moves the picture's own pixels with the landmarks, as ``motions/landmark_spline``
             does. Without it, the image pipeline draws the crop.
-        tta_flip_pairs: ``predict`` and ``infer`` also look at a mirrored view, in which these
-            landmarks change places and the head lies as the prior's poses do on average.
+        tta_flip_pairs: the pairs of landmarks that swap under mirroring. If given, ``predict`` and
+            ``infer`` also use a mirrored view, with the head aligned to the prior's mean pose.
         tracker, predict_thresholds: as in ``pipelines/ensemble``.
         edges: pairs of landmarks that overlays join; by default, the image pipeline's limbs.
 
@@ -113,11 +113,15 @@ class Heads(RenderingPipeline):
             raise ValueError("tta_flip_pairs needs bottlenecks/near_prior. Leave it out.")
         self.image_pipeline: Any = image_pipeline
         self.tta_flip_pairs = tta_flip_pairs
-        self.instance_detector, self.working_size = instance_detector, image_size
-        self.motion, self.tracker, self.edges = motion, tracker, [(a, b) for a, b in edges]
+        self.instance_detector = instance_detector
+        self.working_size = image_size
+        self.motion = motion
+        self.tracker = tracker
+        self.edges = [(a, b) for a, b in edges]
         self.predict_thresholds = PredictThresholds.from_mapping(predict_thresholds)
         self.layer_names = find_layer_names(image_pipeline) if motion is None else ()
-        self.fills, self.infers = self.image_pipeline.fills, self.image_pipeline.infers
+        self.fills = self.image_pipeline.fills
+        self.infers = self.image_pipeline.infers
 
     @staticmethod
     def connect_parts(wiring: Wiring) -> None:
@@ -152,7 +156,7 @@ class Heads(RenderingPipeline):
         return need(self._correct(outputs, images), "landmarks")
 
     def _correct(self, outputs: Outputs, images: Tensor) -> Outputs:
-        """Return the outputs for some crops after any second look at them."""
+        """Return the outputs after test-time augmentation, if ``tta_flip_pairs`` is set."""
         if self.tta_flip_pairs is None:
             return outputs
 
@@ -160,7 +164,8 @@ class Heads(RenderingPipeline):
             xy: Tensor = need(predict_with_grad(self.image_pipeline, crops), "landmarks").xy
             return xy
 
-        pose, usual = need(outputs, "landmarks"), self.image_pipeline.bottleneck.centres
+        pose = need(outputs, "landmarks")
+        usual = self.image_pipeline.bottleneck.centres
         xy = look_again(look, images, pose.xy, usual, self.tta_flip_pairs)
         return replace(outputs, landmarks=replace(pose, xy=xy))
 
@@ -199,10 +204,11 @@ class Heads(RenderingPipeline):
     def retarget(
         self, pose: Landmarks, source_pose: Landmarks, found: Landmarks | None = None
     ) -> Landmarks:
-        """Return one pose of `find_subject` at the place and in the size of another picture's.
+        """Retarget one pose from `find_subject` to the position and size of ``source_pose``.
 
-        If its points have been moved, ``found`` is the pose as it was, which keeps the rest still.
-        With a ``motion``, a pose that is very unlike the source's is taken only in part.
+        If ``pose`` has been edited, ``found`` is the pose before the edit, so that the unedited
+        points stay still. With a ``motion``, a pose that differs much from the source's is applied
+        only in part.
 
         Raises:
             ValueError: a pose is not from `find_subject`.
@@ -239,9 +245,9 @@ class Heads(RenderingPipeline):
     ) -> Driver:
         """Return a function from a clip's frames to the poses of the source; see ``Renders``.
 
-        ``source_pose`` is what `find_subject` has found in the source, and ``initial_pose`` what
-        a `follower` has in ``initial``. ``box`` chooses the clip's head. A frame without it keeps
-        the last pose, with one warning.
+        ``source_pose`` is the result of `find_subject` for ``source``, and ``initial_pose`` is the
+        result of a `follower` for ``initial``. ``box`` chooses the clip's head. A frame without
+        that head keeps the last pose, with one warning.
         """
         if initial is not None and initial_pose is None:
             [initial_pose] = self.follower(box)(initial)
@@ -258,7 +264,7 @@ class Heads(RenderingPipeline):
     def follower(self, box: Sequence[int] | None = None) -> HeadFollower:
         """Return a function from a clip's next frames to the poses of one head in them.
 
-        That is the largest of the first frame, or the one whose centre lies in ``box`` there.
+        The head is the largest in the first frame, or the one whose centre lies in ``box`` there.
         """
         return HeadFollower(self.instance_detector, self._look, box)
 
@@ -268,7 +274,7 @@ class Heads(RenderingPipeline):
     ) -> Callable[[Landmarks], Outputs]:
         """Return a function that draws whole pictures in poses.
 
-        ``source_pose`` is what `find_subject` has found in these pictures, at any size.
+        ``source_pose`` is the result of `find_subject` for ``source``, at any resolution.
 
         Shapes:
             (B, 3, H, W) -> function of Landmarks of B poses, or of any number if B = 1, to Outputs
@@ -292,7 +298,8 @@ class Heads(RenderingPipeline):
     def _make_painter(self, picture: Tensor, pose: Landmarks) -> Callable[[Landmarks], Outputs]:
         if self.motion is not None:
             return make_warper(self.motion, picture, pose)
-        window, pipeline = pose.extra["window"][0], Rendering(self.image_pipeline)
+        window = pose.extra["window"][0]
+        pipeline = Rendering(self.image_pipeline)
         box = crops.to_box(crops.to_head(window, picture.shape[:-3:-1]))
         crop = Crop(pipeline, picture, box, self.working_size)
         render = pipeline.renderer(crop.image)

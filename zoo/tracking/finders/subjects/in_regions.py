@@ -19,7 +19,7 @@ from zoo.tracking.finders.subjects.find import ONLY_ONE, find_subjects, open_sea
 def find_in_region(
     finder: SubjectFinder, recording: Recording, crop_scale: float, region: Region
 ) -> tuple[Subjects, int]:
-    """Return the subjects of a region, at most its number in each frame; and the number of frames.
+    """Return a region's subjects, at most ``region.animals`` at a time, and the frame count.
 
     Boxes and masks are in pixels of the whole frame.
     """
@@ -34,7 +34,8 @@ def find_in_region(
     size = np.array(region.mask.shape[::-1])
     squares = np.tile([*(size - size.max()) / 2, size.max(), size.max()], (num_frames, 1))
     tracks = found.tracks or [SubjectTrack(start=0, boxes=squares, crops=squares)]
-    kept, counts = [], np.zeros(num_frames, int)
+    kept = []
+    counts = np.zeros(num_frames, int)
     for track in sorted(tracks, key=lambda track: -len(track.boxes)):
         frames = slice(track.start, track.frames.stop)
         if counts[frames].max() < region.animals:

@@ -23,29 +23,32 @@ from registry.type_aliases import Array
 MAX_MARGIN, MAX_SIDE = 4, 4096  # so that no package asks for an image that fills the memory
 MIN_PROPOSAL_SCORE = 0.3
 MAX_REJECTED = 5  # proposals in a row, after which the weaker ones of a frame are not tried
-MAX_OVERLAP = 0.5  # two squares show one head if one's middle is within so many sides of the other
+# Two boxes show one head if their centres are closer than this times the larger side.
+MAX_OVERLAP = 0.5
 MAX_ZOOM_IN = 2.0  # a small frame is enlarged by this factor at most
-CONTEXT = 2  # the side of the view in which a proposal is measured again, in its own sides
-MAX_MEASUREMENTS, SETTLED_CHANGE = 4, 0.04  # the proposer errs towards its typical size
-NUM_PATCHES, BATCH_SIZE = 1200, 32  # from which the subspace is learned
-NUM_COMMON = 4  # directions of the backgrounds that it leaves out
+CONTEXT = 2  # size of the crop in which a proposal is refined, relative to the proposal
+MAX_MEASUREMENTS = 4  # the proposer errs towards its typical size
+SETTLED_CHANGE = 0.04  # relative change of size below which a proposal has converged
+NUM_PATCHES = 1200  # images on which the subspace is fitted
+BATCH_SIZE = 32
+NUM_COMMON = 4  # principal directions of the backgrounds that are removed from the subspace
 
 
 @DETECTORS.register_module("detectors/heads")
 class Heads(nn.Module):
-    """proposer on an image pyramid -> each proposal again, from close by -> its likeness to heads.
+    """proposer on an image pyramid -> refine each proposal in a crop -> verify it by features.
 
-    The proposer knows only the few backgrounds of its training, so it also proposes other things.
-    The check needs no example of these: the pretrained features of heads lie near a subspace, and
-    those of anything else do not. A head's score is the share of its mean feature's power in that
-    subspace. With DINOv2, that is above 0.6 for most heads, and below 0.35 for other things.
+    The proposer was trained on few backgrounds, so it also gives false positives. Verification
+    needs no negative examples: the pretrained features of heads lie near a subspace, and those of
+    anything else do not. A head's score is the fraction of its mean feature's power in that
+    subspace. With DINOv2, the score is above 0.6 for most heads, and below 0.35 for other things.
 
     Args:
         proposer: such as ``detectors/centernet``. It must have an ``input_side``, which is also
             its typical side, and know heads from 0.7 to 1.4 times as large.
         encoder: pretrained features, such as ``encoders/pretrained``.
         noun: what messages call a head.
-        margin: the side of a crop, in sides of the boxes from which the proposer has learned.
+        margin: the crop size, relative to the boxes on which the proposer was trained.
         max_side: a larger frame is searched at this size, in pixels. The smallest head that is
             found is 0.7 ``input_side`` wide there.
         rank: the dimension of the subspace, which :meth:`learn_boxes` fits.
@@ -78,8 +81,12 @@ class Heads(nn.Module):
                 f"margin must be above 0 and at most {MAX_MARGIN}, max_side from 1 to {MAX_SIDE}, "
                 "and rank above 0."
             )
-        self.proposer, self.encoder, self.fills = proposer, encoder, proposer.fills
-        self.noun, self.margin, self.max_side = noun, margin, max_side
+        self.proposer = proposer
+        self.encoder = encoder
+        self.fills = proposer.fills
+        self.noun = noun
+        self.margin = margin
+        self.max_side = max_side
         self._side = round(proposer.input_side)
         self.register_buffer("subspace", torch.zeros(rank, encoder.out_channels))
 
@@ -97,7 +104,9 @@ class Heads(nn.Module):
         return [self._find_in_frame(frame, min_score) for frame in frames]
 
     def _find_in_frame(self, frame: Array, min_score: float) -> Detections:
-        heads, rejected, num_failures = np.zeros((0, 4)), np.zeros((0, 3)), 0
+        heads = np.zeros((0, 4))
+        rejected = np.zeros((0, 3))
+        num_failures = 0
         for proposal in self._propose(frame):
             if num_failures == MAX_REJECTED:
                 break
@@ -108,16 +117,20 @@ class Heads(nn.Module):
             feature = self._describe([_cut(frame, square, self._side)[0]])
             score = float((feature @ self.subspace.T.to(feature)).square().sum().clamp_max(1))
             if score >= min_score:
-                heads, num_failures = np.vstack((heads, (*square, score))), 0
+                heads = np.vstack((heads, (*square, score)))
+                num_failures = 0
             else:
-                rejected, num_failures = np.vstack((rejected, square)), num_failures + 1
+                rejected = np.vstack((rejected, square))
+                num_failures = num_failures + 1
         found: Array = heads[np.argsort(-heads[:, 3], kind="stable")].astype(np.float32)
         return Detections(found[:, :2], np.float32(self.margin) * found[:, 2], found[:, 3])
 
     def _propose(self, frame: Array) -> Array:
         """Return squares (N, 3), each x, y and side in pixels, the surest first."""
         size = np.array(frame.shape[1::-1])
-        scale, image, rows = min(self.max_side / size.max(), MAX_ZOOM_IN), frame, list[Array]()
+        scale = min(self.max_side / size.max(), MAX_ZOOM_IN)
+        image = frame
+        rows = list[Array]()
         while not rows or scale * size.min() >= self._side / 2:
             level_size = np.maximum(np.rint(scale * size), 1).astype(int)
             image = resize_by_halving(image, *level_size.tolist())
@@ -129,7 +142,7 @@ class Heads(nn.Module):
         return proposals[np.argsort(-proposals[:, 3], kind="stable"), :3]
 
     def _settle(self, frame: Array, square: Array) -> Array | None:
-        """Measure a proposal until its size stays; None if the proposer no longer sees a head."""
+        """Refine a proposal until its size converges; None if the proposer loses the head."""
         for _ in range(MAX_MEASUREMENTS):
             if (measured := self._measure(frame, square)) is None:
                 return None
@@ -139,7 +152,7 @@ class Heads(nn.Module):
         return square
 
     def _measure(self, frame: Array, square: Array) -> Array | None:
-        """Return a square (3,) as the proposer sees it at its typical size; None if it does not."""
+        """Re-detect a box (3,) in a crop at the proposer's typical scale; None if that fails."""
         size = CONTEXT * self._side
         view, affine = _cut(frame, square * (1, 1, CONTEXT), size)
         views = [view, np.ascontiguousarray(view[:, ::-1])]  # two looks halve the variance
@@ -165,22 +178,26 @@ class Heads(nn.Module):
     def learn_boxes(self, dataset: Any) -> None:
         """Fit the subspace to the heads of a dataset such as ``datasets/instance_patches``.
 
-        What they share with its backgrounds, such as blur, is left out. A subspace that is already
-        fitted, as in a resumed run, stays as it is.
+        What the heads share with the dataset's backgrounds, such as blur, is projected out. A
+        subspace that is already fitted, as in a resumed run, stays as it is.
         """
         if self.subspace.any():
             return
-        rng, heads, others = np.random.default_rng(0), [], []
+        rng = np.random.default_rng(0)
+        heads = []
+        others = []
         for index in rng.integers(len(dataset), size=min(NUM_PATCHES, 8 * len(dataset))).tolist():
             item = dataset.sample(index, rng)
-            image, boxes = item["target"], item["boxes"][item["boxes"][:, 2] > 0]
+            image = item["target"]
+            boxes = item["boxes"][item["boxes"][:, 2] > 0]
             squares = (boxes + np.array((1, 1, 0))) * len(image) / 2 - (0.5, 0.5, 0)
             is_whole = np.abs(boxes[:, :2]).max(axis=1) + boxes[:, 2] / 2 < 1
             heads += [_cut(image, square, self._side)[0] for square in squares[is_whole]]
             other = np.append(rng.uniform(0.2, 0.8, 2) * len(image), self._side)
             if not _overlaps(other * (1, 1, CONTEXT), squares):
                 others.append(_cut(image, other, self._side)[0])
-        features, common = self._describe(heads), self._describe(others)
+        features = self._describe(heads)
+        common = self._describe(others)
         common = torch.linalg.svd(common, full_matrices=False).Vh[:NUM_COMMON]
         directions = torch.linalg.svd(features - features @ common.T @ common, False).Vh
         rank = min(len(self.subspace), len(directions))

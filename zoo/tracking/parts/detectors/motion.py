@@ -57,7 +57,8 @@ MIN_SUBJECT_LENGTH = 30  # pixels of the original; shorter subjects get a warnin
 # Subject lengths per second, 90th percentile: a faster group of blobs is not one subject.
 MAX_GROUP_SPEED = 5.0
 MAX_JUMP_FRACTION = 0.1  # of the frames; with more jumps, they were picked from a longer recording
-# In a typical frame of a crowd, or of leaves in the wind, so many blobs span so much of the width.
+# In a typical frame of a crowd or of leaves in the wind: the number of blobs, and the fraction of
+# the width that they span.
 MIN_BUSY_BLOBS, MIN_BUSY_SPAN = 8, 0.85
 MIN_BUSY_CHANGE = 0.1  # of the pixels; specks of bedding change far fewer
 MAX_LOCATED_LENGTH = 1.5  # of a crop's side; a larger blob in a picture is a change of scene
@@ -75,7 +76,8 @@ class _Detections:
 
     Attributes:
         blobs: by frame, largest first.
-        masks: by frame, and `gains` its brightness; both are empty if the frames were aligned.
+        masks, gains: by frame, the foreground mask and the brightness gain; both are empty if the
+            frames were aligned.
         occluders: by frame, shadows and intruders, which may hide a subject.
         intruders: by frame, what reaches in from the border.
     """
@@ -212,7 +214,8 @@ def _subtract(recording: Recording, background: Array, threshold: float) -> _Det
 
 def _link(found: _Detections, fps: float, is_static: bool) -> tuple[list[Track], bool]:
     """Return the tracks, and whether several subjects move at a time."""
-    detections, patience = found.blobs, max(round(0.5 * fps), 2)
+    detections = found.blobs
+    patience = max(round(0.5 * fps), 2)
     multiple = is_static and has_several_subjects(detections, patience)
     if is_static and not multiple:  # each subject may consist of several blobs
         max_distance = MAX_PART_DISTANCE * typical_size(detections)[0]
@@ -247,14 +250,15 @@ def _cut_masks(track: Track, masks: Sequence[Mask], scale: float) -> list[Mask |
 
 
 def _locate(picture: Array, scene: Array | None, threshold: float, side: float) -> Box | None:
-    """Return a box around the centre of what a picture of the scene has in addition."""
+    """Return a box centred on the largest blob by which ``picture`` differs from ``scene``."""
     small = downscale(picture)
     if scene is None or small.shape != scene.shape:
         return None
     blobs = mask_blobs(subtract_background(small, scene, threshold).mask)
     if not blobs or max(blobs[0].width, blobs[0].height) >= MAX_LOCATED_LENGTH * side:
         return None
-    blob, scale = blobs[0], picture.shape[1] / small.shape[1]
+    blob = blobs[0]
+    scale = picture.shape[1] / small.shape[1]
     box = boxes_around(np.array([blob.x, blob.y]) + 0.5, np.array([blob.width, blob.height]))
     return tuple((scale * box).tolist())
 
