@@ -15,6 +15,8 @@ class CardText:
             landmarks, and ``{frames}`` by the number of frames that the model needs.
         imports: the example's imports, if it needs others than NumPy and ``zoo``.
         limit: sentences on the model's limitations, which replace those on the shape of its input.
+        is_unsupervised: whether it learns even named keypoints without labelled images, as from
+            unpaired poses. The card then has the tag ``unsupervised``.
     """
 
     summary: str = ""
@@ -23,3 +25,4 @@ class CardText:
     example: str = ""
     imports: str = ""
     limit: str = ""
+    is_unsupervised: bool = False

@@ -18,6 +18,7 @@ from components.wiring.connections import (
     connect_rasterizer,
 )
 from components.wiring.on_backbone import on_backbone
+from registry.card_text import CardText
 from registry.composition.wiring import Wiring
 from registry.contract import Batch, Landmarks, Outputs, as_encoding, need, nested
 from registry.data.loader import RunCache
@@ -57,6 +58,7 @@ class FeatureReconstruction(BasePipeline):
         sees the skeleton drawn from the landmarks, not a pose image that precedes them
     """
 
+    card_text = CardText(is_unsupervised=True)
     critic_parts = ("prior",)
 
     def __init__(

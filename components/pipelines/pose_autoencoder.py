@@ -4,6 +4,7 @@ from torch import nn
 
 from components.rendering.select_limbs import select_limbs
 from components.training.parameter_groups import group_parameters
+from registry.card_text import CardText
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.protocols import Bottleneck, Rasterizer
 from registry.roles import PIPELINES
@@ -20,6 +21,7 @@ class PoseAutoencoder(nn.Module):
     Source: keypointgan eq 7; keypointgan sec F.2
     """
 
+    card_text = CardText(is_unsupervised=True)
     task = "pose-regression"
     fills = frozenset({"prior_drawn", "prior_landmarks"})
 

@@ -42,6 +42,7 @@ from components.wiring.connections import (
     connect_rasterizer,
 )
 from components.wiring.on_backbone import on_backbone
+from registry.card_text import CardText
 from registry.composition.wiring import Wiring
 from registry.contract import (
     Appearance,
@@ -119,6 +120,8 @@ class Reconstruction(RenderingPipeline):
     Source: keypointgan eq 1; keypointgan eq 3; keypointgan eq 6; keypointgan fig 2
     Source: factorized fig 1
     """
+
+    card_text = CardText(is_unsupervised=True)
 
     def __init__(
         self,

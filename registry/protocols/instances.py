@@ -149,6 +149,8 @@ class TopDownModel(Network, Protocol):
         min_mean_score: a recording with a lower mean score needs labels; None if its scores do not
             tell that.
         calibrated: whether a score is the probability that its keypoint is right.
+        needs_calibration: whether a recipe fits its argument ``calibration`` to labelled crops, as
+            for ``pipelines/ensemble``.
         decode_over_time: whether the points of a video are chosen among the peaks of
             ``landmarks.prob``, such that they move smoothly.
         tta_rotations: the most passes through its network that one crop takes.
@@ -170,6 +172,7 @@ class TopDownModel(Network, Protocol):
     tracker: Tracker | OnlineTracker | None = None
     min_mean_score: float | None = None
     calibrated: bool = False
+    needs_calibration: bool = False
     decode_over_time: bool = False
     tta_rotations: int = 1
     predict_options: frozenset[str] = frozenset()

@@ -35,7 +35,7 @@ class Pipeline(Network, Protocol):
         exported_parts: those of ``detector`` and ``renderer`` that ``zoo.export`` may write. Leave
             out a part that searches, since a graph would keep the choices of one example.
         exported_extras: keys in the ``extra`` of its landmarks that an exported detector returns.
-        card: what its model card says about it, beyond what follows from its task.
+        card_text: what its model card says about it, beyond what follows from its task.
     """
 
     task: ClassVar[str] = "keypoint-detection"
@@ -43,7 +43,7 @@ class Pipeline(Network, Protocol):
     training_only: ClassVar[tuple[str, ...]] = ()
     exported_parts: ClassVar[tuple[str, ...]] = ("detector", "renderer")
     exported_extras: ClassVar[tuple[str, ...]] = ()
-    card: ClassVar[CardText] = CardText()
+    card_text: ClassVar[CardText] = CardText()
     frames: int = 1
     fills: frozenset[str] = frozenset()
     infers: frozenset[str] = frozenset()

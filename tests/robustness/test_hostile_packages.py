@@ -572,7 +572,8 @@ def watch(event, args):
 def bad(event, args):
     if event == "import":
         parts = args[0].split(".")
-        foreign = parts[0] == "components" and len(parts) > 1 and parts[1] not in PARTS
+        roles = parts[1:2] if parts[0] == "components" else parts[3:4] * (parts[2:3] == ["parts"])
+        foreign = not PARTS.issuperset(roles)
         return parts[0] not in KNOWN or parts[0] == "evil_module" or foreign
     if event == "open":
         if not isinstance(args[0], (str, bytes)):

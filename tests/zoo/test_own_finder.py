@@ -26,6 +26,7 @@ from zoo.models.export import METADATA_KEY, ExportError
 
 SIDE = 12  # of a square, in pixels
 DECOY = (10, 8)
+EXAMPLE = 'zoo.edit(model, "square.png", {0: (-10, 6)})  # one of {count}\n'
 
 
 def scene(x, y):
@@ -62,7 +63,9 @@ class WithDetector(Shift):
 
     driver = None
     exported_parts = ("detector",)
-    card = CardText(summary="moves a blue square", commands=("edit {} square.png",))
+    card_text = CardText(
+        summary="moves a blue square", commands=("edit {} square.png",), example=EXAMPLE
+    )
 
     def __init__(self, *, instance_detector: InstanceDetector):
         super().__init__()
@@ -162,6 +165,14 @@ def test_edit_and_animate_draw_the_subject_into_the_whole_picture(load):
         zoo.edit(model, np.full_like(picture, 128), {0: (-10, 6)})
 
 
+def test_edit_also_uses_the_detector_of_a_model_with_its_own_driver(load, monkeypatch):
+    monkeypatch.setattr(WithDetector, "driver", Shift.driver)
+    picture = scene(120, 60)
+    edited = np.asarray(zoo.edit(load(WithDetector), picture, {0: (-10, 6)}))
+    assert find_blue(edited) == centre(110, 66)
+    np.testing.assert_array_equal(edited[:, :80], picture[:, :80])
+
+
 def test_the_export_of_a_model_with_a_detector_takes_its_crops(load):
     model = load(WithDetector)
     assert zoo.export(model, "blue.pt2", "torch_export").takes_crops
@@ -185,4 +196,4 @@ def test_the_card_has_the_words_of_the_pipeline(load):
     zoo.save(load(WithDetector), "package", name="blue", license="mit")
     card = Path("package/README.md").read_text("utf-8")
     assert "This model moves a blue square:" in card
-    assert "square.png" in card
+    assert 'zoo.edit(model, "square.png", {0: (-10, 6)})  # one of 1' in card

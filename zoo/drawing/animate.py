@@ -26,6 +26,7 @@ from registry.limits import MAX_BATCH_SIZE, refuse_above
 from registry.protocols import Renders
 from registry.runtime.precision import choose_precision
 from registry.runtime.progress import track_progress
+from registry.signatures import find_method
 from registry.type_aliases import PathLike
 from zoo.catalog.abilities import advise_models
 from zoo.drawing.animation_frames import AnimationResult, compose_frames, deliver, put_beside
@@ -39,7 +40,7 @@ from zoo.drawing.clip_files import (
     open_clip,
 )
 from zoo.drawing.display_aspect import Image
-from zoo.drawing.drawing import Drawing, load_for_drawing, to_crop
+from zoo.drawing.drawing import Drawing, load_for_drawing, to_crop, with_own_detector
 from zoo.drawing.faces import DEFAULT_FACE_MODEL, FacePair, expects_face_crops
 from zoo.drawing.people import Dance, is_stored, iter_drawn, retarget_dance
 from zoo.drawing.portrait.poses import LIMITED, LOST, ClipDriver
@@ -164,6 +165,9 @@ def animate(
     if reference_frame is not None and (absolute or best_frame):
         raise ValueError("--reference-frame excludes --absolute and --best-frame. Give only one.")
     model, ref, precision = _load_fast(model, device)
+    # A model's own driver gets the whole frames, and the options choose another way to crop.
+    if find_method(model, "driver") is None and (crop, finder, subject) == (None, None, None):
+        model = with_own_detector(model)
     if (renders := as_renders(model)) is None or model.preprocess is None:
         raise ConfigError(f"{ref} does not animate images. {advise_models('draw')}")
     is_relative = best_frame or not absolute

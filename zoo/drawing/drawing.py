@@ -29,6 +29,7 @@ from registry.type_aliases import PathLike
 from zoo.drawing.canvas import Canvas, SquareCanvas
 from zoo.drawing.clip_files import read_opacity
 from zoo.drawing.display_aspect import Image, resize
+from zoo.drawing.parts.pipelines.head_forecast import HeadForecast
 from zoo.drawing.parts.pipelines.heads import Heads
 from zoo.models.load import as_model
 from zoo.models.model import Model
@@ -43,19 +44,20 @@ def load_for_drawing(model: Model | PathLike, device: str | None) -> tuple[Model
     """Return a model in evaluation mode, and its name; the caller's own is never changed."""
     model, name = as_model(model, device)
     is_training = any(part.training for part in model.modules())
-    return _with_own_detector(copy.deepcopy(model).eval() if is_training else model), name
+    return copy.deepcopy(model).eval() if is_training else model, name
 
 
-def _with_own_detector(model: Model) -> Model:
-    """Wrap a model that has a detector but renders only crops, so that it renders whole images."""
-    renders = as_renders(model)
-    if renders is None or model.instance_detector is None or finds_subject(model):
-        return model
+def with_own_detector(model: Model) -> Model:
+    """Return a model that draws into whole pictures, if this one has a detector but draws crops.
+
+    Any other model is returned as it is.
+    """
     size = model.preprocess and model.preprocess.image_size
-    if renders.driver or isinstance(model, Forecasts) or not isinstance(size, int):
-        # Pipelines/heads would hide the driver or the forecast, and needs square crops.
+    draws_crops = as_renders(model) is not None and not finds_subject(model)
+    if not draws_crops or model.instance_detector is None or not isinstance(size, int):
         return model
-    pipeline = Heads(
+    wrapper = HeadForecast if isinstance(model, Forecasts) else Heads
+    pipeline = wrapper(
         image_pipeline=cast(Any, model), instance_detector=model.instance_detector, image_size=size
     )
     return Model.from_pipeline(

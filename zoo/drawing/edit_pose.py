@@ -23,7 +23,7 @@ from zoo.catalog.abilities import advise_models
 from zoo.drawing.canvas import LAYERS, Canvas, check_layer
 from zoo.drawing.clip_files import open_clip
 from zoo.drawing.display_aspect import Image, resize
-from zoo.drawing.drawing import Drawing, load_for_drawing
+from zoo.drawing.drawing import Drawing, load_for_drawing, with_own_detector
 from zoo.drawing.factorization import ALL_LAYERS, draw_panels, draw_row
 from zoo.drawing.subject_windows import SubjectWindows
 from zoo.models.model import Model
@@ -71,6 +71,8 @@ class Editor:
             raise ValueError("--box excludes --crop and --subject. Give only one of them.")
         self.model: Any
         self.model, ref = load_for_drawing(model, device)
+        if crop is None and subject is None:  # or else the user has said how to crop
+            self.model = with_own_detector(self.model)
         renders = as_renders(self.model)
         if renders is None or self.model.preprocess is None:
             raise ConfigError(f"{ref} does not reconstruct images. {advise_models('draw')}")

@@ -62,10 +62,10 @@ class SubjectWindows:
         self._labels = selection.labels or selection.learned_labels
         self._crop_scale = cropping.scale
 
+        if clip.is_images:  # this pass drops the unreadable images
+            deque(islice(clip.iter_readable(), max_frames), maxlen=0)
         if max_frames is not None:
             clip = clip.head(max_frames)
-        elif clip.is_images:
-            deque(clip.iter_readable(), maxlen=0)  # this pass drops the unreadable images
         self._read = read = partial(iter, clip)
         with open_search(clip, selection=selection, crop_scale=self._crop_scale) as recording:
             self._found = found = find_subjects(self._finder, recording)

@@ -102,7 +102,7 @@ def build_student_config(
         "data.train.frame_dataset.root": str(root),
         "data.train.frame_dataset.annotations": str(out.absolute() / POINTS_FILE),
     }
-    if model.follows_mask:
+    if model.follows_mask and all(hasattr(model, part) for part in TRAINED_PARTS):
         assert model.preprocess is not None
         defaults |= {"model": node, "image_size": model.preprocess.image_size}
         defaults["train.init"] = dict.fromkeys(TRAINED_PARTS, TEACHER_DIR)

@@ -308,8 +308,8 @@ class Tracks:
         An individual's position is its keypoint ``trunk``, ``centre``, ``center``, ``centroid`` or
         ``body``, or else the mean of its points. A missing point does not shift the position,
         jitter adds no distance, and pauses of the recording are not counted. ``pandas.DataFrame``
-        takes the rows. A record that was written without a table of visits gives the rows of its
-        own table.
+        takes the rows. Tracks that were read from a result of 0.11.0 return the figures stored
+        with it.
 
         Args:
             bin_seconds: give the rows for each time bin of this length, with the further keys

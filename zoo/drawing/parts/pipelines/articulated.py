@@ -90,7 +90,7 @@ class Articulated(RenderingPipeline):
     draws_opacity = True
     driven_by = "joints"
     exported_parts = ("detector",)
-    card = CardText(
+    card_text = CardText(
         summary=(
             "draws the person of a photograph in the poses of a clip. It also tracks the joints "
             "of people"

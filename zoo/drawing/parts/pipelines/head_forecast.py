@@ -37,8 +37,8 @@ class HeadForecast(Heads):
     """
 
     task = "forecasting"
-    card = replace(
-        Heads.card,
+    card_text = replace(
+        Heads.card_text,
         summary="moves the head of a photograph, as a clip shows it or by itself",
         commands=(
             "animate {} photo.jpg clip.mp4 --out moved.mp4",

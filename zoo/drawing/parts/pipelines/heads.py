@@ -77,7 +77,7 @@ class Heads(RenderingPipeline):
     draws_locally = True
     driven_by = "follower"
     exported_parts = ("detector",)
-    card = CardText(
+    card_text = CardText(
         summary="finds heads in photographs and clips, and draws one in the pose of another",
         commands=(
             "predict {} clip.mp4 --out results",

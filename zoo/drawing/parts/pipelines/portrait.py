@@ -94,7 +94,7 @@ class Portrait(RenderingMixin, BasePipeline):
     searches_images = True
     driven_by = "face"
     exported_parts = ()
-    card = CardText(
+    card_text = CardText(
         example=CARD_EXAMPLE,
         imports="import zoo\nfrom components.data.synthetic.face_drawing import draw_face",
     )

@@ -105,7 +105,7 @@ class PoseForecast(Articulated):
     frozen_parts = (*Articulated.frozen_parts, "part_encoder")
     main_group = "predictor"
     context_background = True
-    card = CardText(
+    card_text = CardText(
         summary="finds the main person in whole frames, and continues their clip",
         commands=("forecast {} clip.mp4 --out next.mp4",),
         example=CARD_EXAMPLE,

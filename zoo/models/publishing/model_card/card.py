@@ -49,9 +49,7 @@ PIPELINE_TAGS = {
     "motion-transfer": "image-to-video",
     "forecasting": "video-to-video",
 }
-# these learn named keypoints from unpaired poses, not from labelled images
-POSE_PRIOR_PIPELINES = ("reconstruction", "feature_reconstruction", "pose_autoencoder")
-USAGE_EXAMPLES = {  # by task, for a pipeline whose ``card`` has no example
+USAGE_EXAMPLES = {  # by task, for a pipeline whose ``card_text`` has no example
     "keypoint-detection": """\
 image = np.zeros((120, 160, 3), np.uint8)  # yours: RGB, any size; or a list of images, or a path
 tracks = zoo.predict(model, image)
@@ -192,7 +190,7 @@ def render_front_matter(
     ]
     bases = [repo_id for base in base_refs for repo_id in _hub_ids(base)]
     discovered = config["keypoints"]["semantics"] == "discovered"
-    is_unlabelled = discovered or pipeline_name in POSE_PRIOR_PIPELINES
+    is_unlabelled = discovered or get_card_text(config).is_unsupervised
     supervision = ["unsupervised"] if is_unlabelled and not training.get("mask_supervision") else []
     fields = {
         **license_fields,
@@ -248,9 +246,9 @@ def render_usage(config: Mapping[str, Any], reference: str) -> str:
     task, num_frames = config["task"], max(2, config["preprocess"]["frames"])
     quoted = json.dumps(single_line(reference), ensure_ascii=False)
     own = get_card_text(config)
-    code = (own.example or USAGE_EXAMPLES.get(task, "")).format(
-        frames=num_frames, count=config["keypoints"]["count"]
-    )
+    # An example is Python code, whose other braces must stay as they are.
+    code = (own.example or USAGE_EXAMPLES.get(task, "")).replace("{frames}", str(num_frames))
+    code = code.replace("{count}", str(config["keypoints"]["count"]))
     imports = own.imports or USAGE_IMPORTS.get(task, "import numpy as np\n\nimport zoo")
     plugins = "".join(
         f"\n\nThis needs the plugin {inline_code(plugin['distribution'])}, which is installed "
@@ -293,7 +291,7 @@ def _render_crop_advice(config: Mapping[str, Any], reference: str) -> str:
     predict = "predict {} clip.mp4 --out results"
 
     def advise(text: str, commands: Sequence[str], subject: str = "") -> str:
-        lines = "".join(f"keypoint-zoo {command.format(name)}\n" for command in commands)
+        lines = "".join(f"keypoint-zoo {command.replace('{}', name)}\n" for command in commands)
         crops = (
             f"`model.predict` and an exported file take only square crops around {subject}. In "
             "Python, use `zoo.predict`:\n\n"

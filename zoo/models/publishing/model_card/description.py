@@ -109,7 +109,7 @@ def get_card_text(config: Mapping[str, Any]) -> CardText:
     """Return what the pipeline of a package says about itself; nothing if it is not installed."""
     from registry.card_text import CardText  # registry loads mmengine
 
-    text = getattr(_find_pipeline(config), "card", None)
+    text = getattr(_find_pipeline(config), "card_text", None)
     return text if isinstance(text, CardText) else CardText()
 
 

@@ -100,7 +100,8 @@ class Observer:
         self._smallest_window = float(student.smallest_window)
         self._student = student
         self._find_landmarks = partial(find_poses, student)
-        if compute_maps := find_method(student, "compute_maps"):
+        compute_maps = find_method(student, "compute_maps")
+        if compute_maps and find_method(student, "look"):  # as ``pipelines/student`` has them
             if can_accelerate(student):
                 compute_maps = Accelerator()(compute_maps, (3, size, size))
             self._find_landmarks = partial(student.look, compute_maps=compute_maps)

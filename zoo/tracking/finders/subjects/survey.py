@@ -33,7 +33,7 @@ MIN_SAME_OVERLAP = 0.5  # of each of two boxes around one subject, within the ot
 Cues = Callable[[Sequence[Keyframe], Prompt | None], Sequence[Mask | None]]
 
 
-class _Sighting(NamedTuple):
+class _Detection(NamedTuple):
     score: float
     frame: int
     detection: Any
@@ -60,7 +60,7 @@ class Survey:
         self._detector = detector
         self._cues = cues
         self._stability = stability
-        self._sightings: dict[int, list[_Sighting]] = {}
+        self._sightings: dict[int, list[_Detection]] = {}
 
     def knows_subject(self, keyframes: Sequence[Keyframe], share: float = 0.5) -> bool:
         """Return whether one confident, prominent class leads in over ``share`` of the frames."""
@@ -159,7 +159,7 @@ class Survey:
         boxes.sort(key=lambda box: _offset(point, box))
         return [*(Prompt(box, point.frame) for box in boxes[:1]), *prompts]
 
-    def _choose_start(self, keyframes: Sequence[Keyframe], main: _Sighting) -> _Sighting:
+    def _choose_start(self, keyframes: Sequence[Keyframe], main: _Detection) -> _Detection:
         """Return another detection if ``main`` has an unstable mask, which tracking inherits."""
         by_number = {keyframe.number: keyframe for keyframe in keyframes}
         stability = cache(lambda row: self._stability(by_number[row.frame], row.detection.box))
@@ -172,7 +172,7 @@ class Survey:
         starts = [main, *alike[:NUM_FRAMES]]
         return max(starts, key=lambda row: row.score * row.border_weight * stability(row))
 
-    def _look(self, keyframe: Keyframe) -> list[_Sighting]:
+    def _look(self, keyframe: Keyframe) -> list[_Detection]:
         """Return the distinct detections of a keyframe, the best first."""
         if keyframe.number not in self._sightings:
             detections = self._detector.detect(*keyframe.cut(keyframe.window))
@@ -198,7 +198,7 @@ def measure_overlap(box: Box, other: Box) -> float:
     return min(share_inside(box, other), share_inside(other, box))
 
 
-def _rate(detection: Any, keyframe: Keyframe) -> _Sighting:
+def _rate(detection: Any, keyframe: Keyframe) -> _Detection:
     """Score a detection by its confidence, its size, its place, and how much of it moves."""
     box = detection.box
     area = _area(box) / _area(keyframe.window)
@@ -211,7 +211,7 @@ def _rate(detection: Any, keyframe: Keyframe) -> _Sighting:
     is_prominent = moving_share >= MIN_MOVING_SHARE or area >= MIN_LARGE_AREA
     is_clear = is_prominent and detection.confidence >= SURE_CONFIDENCE
     score = float(detection.confidence**CONFIDENCE_POWER * prominence)
-    return _Sighting(score, keyframe.number, detection, is_clear, _weigh_border(box, keyframe))
+    return _Detection(score, keyframe.number, detection, is_clear, _weigh_border(box, keyframe))
 
 
 def _weigh_border(box: Box, keyframe: Keyframe) -> float:
@@ -224,7 +224,7 @@ def _weigh_border(box: Box, keyframe: Keyframe) -> float:
     return CUT_WEIGHT if left or right or bottom else 1.0
 
 
-def _prefer_whole(main: _Sighting, rows: Sequence[_Sighting]) -> _Sighting:
+def _prefer_whole(main: _Detection, rows: Sequence[_Detection]) -> _Detection:
     """Prefer a lower-scored whole detection to a truncated ``main``, unless it is much smaller."""
     min_area = MIN_RELATIVE_AREA * _area(main.detection.box)
     lesser = (row for row in rows if row.is_sure and row.score <= main.score)
@@ -232,18 +232,18 @@ def _prefer_whole(main: _Sighting, rows: Sequence[_Sighting]) -> _Sighting:
     return max([main, *rivals], key=lambda row: row.score * row.border_weight)
 
 
-def _repeats(row: _Sighting, better: _Sighting) -> bool:
+def _repeats(row: _Detection, better: _Detection) -> bool:
     boxes = row.detection.box, better.detection.box
     overlaps = share_inside(*boxes), share_inside(*boxes[::-1])
     is_same_class = row.detection.label == better.detection.label
     return (max(overlaps) if is_same_class else min(overlaps)) > MAX_OVERLAP
 
 
-def _agrees(row: _Sighting, cue_boxes: dict[int, Box]) -> bool:
+def _agrees(row: _Detection, cue_boxes: dict[int, Box]) -> bool:
     return share_inside(_get_nearest(cue_boxes, row.frame), row.detection.box) >= MIN_CUE_OVERLAP
 
 
-def _is_crowd(frames: Sequence[Sequence[_Sighting]], cue_boxes: dict[int, Box]) -> bool:
+def _is_crowd(frames: Sequence[Sequence[_Detection]], cue_boxes: dict[int, Box]) -> bool:
     """Return whether several known subjects fill the cues' box in every frame.
 
     Passengers fill only a part of their boat, which then remains the subject.
@@ -259,7 +259,7 @@ def _is_crowd(frames: Sequence[Sequence[_Sighting]], cue_boxes: dict[int, Box]) 
     return bool(np.mean(shares) >= MIN_CUE_OVERLAP)
 
 
-def _is_held(row: _Sighting, cue_boxes: dict[int, Box]) -> bool:
+def _is_held(row: _Detection, cue_boxes: dict[int, Box]) -> bool:
     box = _get_nearest(cue_boxes, row.frame)
     return row.is_sure and share_inside(row.detection.box, box) >= MIN_CUE_OVERLAP
 
@@ -268,7 +268,7 @@ def _get_nearest(boxes: dict[int, Box], frame: int) -> Box:
     return boxes[min(boxes, key=lambda each: abs(each - frame))]
 
 
-def _find_others(rows: Sequence[_Sighting], main: _Sighting) -> list[_Sighting]:
+def _find_others(rows: Sequence[_Detection], main: _Detection) -> list[_Detection]:
     """Return the detections of one frame without the one that is likeliest the main subject."""
     min_area = MIN_RELATIVE_AREA * _area(main.detection.box)
     alike = [row for row in rows if row.detection.label == main.detection.label]

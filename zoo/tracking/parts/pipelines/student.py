@@ -101,7 +101,7 @@ class Student(BasePipeline):
     mirrors = True
     follows_mask = True
     exported_extras = ("mask", "presence")
-    card = CardText(
+    card_text = CardText(
         summary=(
             "finds the subject that it was taught in whole frames, and gives its points and its "
             "mask. It needs no other network, and says where it does not see that subject"
