@@ -51,9 +51,9 @@ def build(cfg: Any, path: str = "model", slot: Any = None) -> Any:
         cls = resolve(cfg["type"], path, slot)
         arguments = {key: value for key, value in cfg.items() if key != "type"}
         if is_shipped(cls):  # a user's class may want the path or the array itself
+            slots = get_slots(cls)
             arguments = {
-                key: value if key in get_slots(cls) else to_plain(value)
-                for key, value in arguments.items()
+                key: value if key in slots else to_plain(value) for key, value in arguments.items()
             }
         check_arguments(cls, arguments, path, cfg["type"])
         for name, condition in find_ineffective(cls, arguments).items():
@@ -191,11 +191,11 @@ class RawSlot:
 
 def get_slot(cls: Any, argument: str) -> Any:
     """Return what an argument of a constructor accepts, as the ``slot`` of :func:`build`."""
-    if protocols := get_slots(cls).get(argument):
-        return protocols
+    hint = get_constructor_hints(cls).get(argument)  # an ordinary class need not annotate its parts
+    if protocols := _find_protocols(hint):
+        return tuple(protocols)
     if is_shipped(cls):
         return PlainSlot
-    hint = get_constructor_hints(cls).get(argument)  # an ordinary class need not annotate its parts
     candidates = [hint, *get_args(hint)] if get_origin(hint) in (Union, UnionType) else [hint]
     takes_dict = any(
         isinstance(kind := get_origin(item) or item, type)

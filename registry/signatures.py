@@ -3,6 +3,8 @@
 import inspect
 from annotationlib import Format
 from collections.abc import Callable
+from functools import lru_cache
+from types import FunctionType
 from typing import Any
 
 
@@ -11,6 +13,16 @@ def read_signature(function: Callable[..., Any]) -> inspect.Signature:
 
     To evaluate them would fail on a name that is imported only for the type checker.
     """
+    code = function.__init__ if isinstance(function, type) else function  # type: ignore[misc]
+    if not isinstance(code, FunctionType):  # a cache would keep the object of a method alive
+        return inspect.signature(function, annotation_format=Format.STRING)
+    defaults = [*(code.__defaults__ or ()), *(code.__kwdefaults__ or {}).values()]
+    return _read_cached(function, code, *map(id, defaults))
+
+
+@lru_cache(maxsize=2048)
+def _read_cached(function: Callable[..., Any], *version: Any) -> inspect.Signature:
+    """Loading a config asks thousands of times; ``version`` changes if a program patches it."""
     return inspect.signature(function, annotation_format=Format.STRING)
 
 

@@ -1,5 +1,7 @@
 """The protocols of each role, and their required and optional members."""
 
+from collections.abc import Mapping
+from functools import cache
 from typing import Any
 
 from registry.protocols import data, instances, metrics, networks, training
@@ -25,6 +27,7 @@ PROTOCOLS: dict[str, tuple[type, ...]] = {
     "metrics": (metrics.Metric,),
     "hooks": (training.Hook,),
 }
+_ROLE_OF = {protocol: role for role, protocols in PROTOCOLS.items() for protocol in protocols}
 
 
 def role_defaults(role: str) -> dict[str, Any]:
@@ -58,7 +61,8 @@ def _is_abstract(value: Any) -> bool:
     return bool(getattr(value, "__isabstractmethod__", False))
 
 
-def required_methods(protocol: type) -> dict[str, Any]:
+@cache
+def required_methods(protocol: type) -> Mapping[str, Any]:
     """Return the methods that a component of a protocol must have, by name."""
     members = {name: value for base in protocol.__mro__ for name, value in vars(base).items()}
     return {name: value for name, value in members.items() if _is_abstract(value)}
@@ -66,4 +70,4 @@ def required_methods(protocol: type) -> dict[str, Any]:
 
 def get_role(protocol: Any) -> str | None:
     """Return the role of a protocol; None for anything else."""
-    return next((role for role, protocols in PROTOCOLS.items() if protocol in protocols), None)
+    return _ROLE_OF.get(protocol) if isinstance(protocol, type) else None
