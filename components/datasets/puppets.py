@@ -212,14 +212,18 @@ class Puppets(GeneratedClips):
             texture, matrix = appearance.textures[p], affines[p]
             h, w = texture.shape[:2]
             corners = matrix @ np.array([[-1, w, -1, w], [-1, -1, h, h], [1, 1, 1, 1]])
-            x0, y0 = np.maximum(np.floor(corners.min(axis=1)), 0).astype(int).tolist()
-            x1, y1 = np.minimum(np.ceil(corners.max(axis=1)) + 1, size).astype(int).tolist()
-            matrix[:, 2] -= (x0, y0)
+            xs, ys = corners.tolist()  # for so few numbers, NumPy's calls cost more than their work
+            x0, x1 = max(math.floor(min(xs)), 0), min(math.ceil(max(xs)) + 1, width)
+            y0, y1 = max(math.floor(min(ys)), 0), min(math.ceil(max(ys)) + 1, height)
+            matrix[0, 2] -= x0
+            matrix[1, 2] -= y0
             patch = cv2.warpAffine(texture, matrix, (x1 - x0, y1 - y0))
-            alpha, region = patch[:, :, 3:], image[y0:y1, x0:x1]
+            alpha = patch[:, :, 3]
+            region = image[y0:y1, x0:x1]
+            behind = cv2.multiply(region, cv2.cvtColor(~alpha, cv2.COLOR_GRAY2RGB), scale=1 / 255)
             # No overflow: a colour multiplied by alpha never exceeds alpha.
-            region[:] = patch[:, :, :3] + (region * (255 - alpha.astype(np.uint16)) + 127) // 255
-            parts[y0:y1, x0:x1][alpha[:, :, 0] > 127] = p + 1
+            np.add(patch[:, :, :3], behind, out=region)
+            parts[y0:y1, x0:x1][alpha > 127] = p + 1
         return image, parts
 
     def flow(self, index: int, other: int) -> np.ndarray:
