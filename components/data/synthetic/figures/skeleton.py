@@ -2,8 +2,9 @@
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from copy import deepcopy
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, lru_cache
 from itertools import takewhile
 from pathlib import Path
 from typing import Any
@@ -122,7 +123,7 @@ def read_skeleton(file: str = "person", limits: Mapping[str, Any] | None = None)
     """
     path = SHIPPED.get(file) or Path(file)
     try:
-        skeleton = _parse(content := _add_base(yaml.safe_load(path.read_bytes())))
+        skeleton = _parse(content := _add_base(_read_yaml(path)))
         for name, ranges in (limits or {}).items():
             if name not in content["joints"]:
                 raise ValueError(f"limits names '{name}', which is none of the file's joints")
@@ -134,13 +135,23 @@ def read_skeleton(file: str = "person", limits: Mapping[str, Any] | None = None)
         raise ConfigError(f"{path}: {problem}. {hint}") from error
 
 
+def _read_yaml(path: Path) -> Any:
+    return deepcopy(_parse_yaml(path.read_bytes()))
+
+
+@lru_cache(maxsize=8)
+def _parse_yaml(text: bytes) -> Any:
+    """This takes a tenth of a second, and each dataset of figures reads its skeleton."""
+    return yaml.safe_load(text)
+
+
 def _add_base(content: Any) -> Any:
     """Return a file's content, with the entries that it takes from the shipped one of ``base``."""
     if not isinstance(content, dict) or "base" not in content:
         return content
     if (name := str(content.pop("base"))) not in SHIPPED:
         raise ValueError(f"base is '{name}', and must be one of {', '.join(SHIPPED)}")
-    base = _add_base(yaml.safe_load(SHIPPED[name].read_bytes()))
+    base = _add_base(_read_yaml(SHIPPED[name]))
     for key, own in content.items():
         are_tables = isinstance(own, dict) and isinstance(base.get(key), dict)
         base[key] = base[key] | own if are_tables else own
