@@ -53,7 +53,8 @@ def walk(node: Any, prefix: str = "") -> Iterator[tuple[str, Any]]:
     if isinstance(node, Mapping):
         for key, value in node.items():
             yield f"{prefix}{key}", value
-            yield from walk(value, f"{prefix}{key}.")
+            if not isinstance(value, (str, int, float)):  # most are, and this call takes long
+                yield from walk(value, f"{prefix}{key}.")
 
 
 def changed_values(old: Any, new: Any, key: str) -> dict[str, Any]:

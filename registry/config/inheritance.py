@@ -7,7 +7,7 @@ child or an option sets also changes the places where the bases use it.
 import ast
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
-from copy import deepcopy
+from copy import copy, deepcopy
 from dataclasses import dataclass
 from functools import lru_cache
 from itertools import permutations
@@ -159,17 +159,19 @@ class ConfigFile:
         pinned = dict(variables)
         is_shipped = self.path.parent == SHIPPED_CONFIG_DIR
         values[BASE_KEY] = [f"base{index}.py" for index in range(len(bases))]
-        originals = {name: node.value for name, node in self.assignments.items() if name in values}
-        try:
-            for name in originals:
-                self.assignments[name].value = ast.parse(repr(values[name]), mode="eval").body
-            if is_shipped:  # it assigns each variable once
-                text = ast.unparse(self.tree)
-            else:
-                text = f"{ast.unparse(pin_variables(self.tree, pinned))}\n{RECORD_SECTIONS}"
-        finally:
-            for name, node in originals.items():
-                self.assignments[name].value = node
+        changed: dict[ast.stmt, Assignment] = {}
+        for name, node in self.assignments.items():
+            if name in values:
+                changed[node] = copy(node)
+                changed[node].value = ast.parse(repr(values[name]), mode="eval").body
+        if is_shipped:  # it assigns each variable once
+            text = "\n".join(
+                ast.unparse(changed[node]) if node in changed else _unparse_once(node)
+                for node in self.tree.body
+            )
+        else:
+            tree = ast.Module([changed.get(node, node) for node in self.tree.body], [])
+            text = f"{ast.unparse(pin_variables(tree, pinned))}\n{RECORD_SECTIONS}"
         # shipped configs are literal, but for mmengine's {{$VARIABLE}} in an option
         is_constant = is_shipped and "{{" not in text
         with plugins.plugin_context(str(self.path)):  # a config is a program: anything can fail
@@ -225,3 +227,4 @@ def _execute(text: str, *bases: str) -> Any:
 
 
 _execute_once = lru_cache(maxsize=512)(_execute)
+_unparse_once = lru_cache(maxsize=4096)(ast.unparse)

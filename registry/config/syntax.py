@@ -4,17 +4,20 @@ import ast
 import json
 import re
 from collections.abc import Mapping
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
 import yaml  # type: ignore[import-untyped, unused-ignore]
 
+from registry.config.locations import SHIPPED_CONFIG_DIR
 from registry.errors import ConfigError
 from registry.typecheck import check_json_types
 
 MAX_CONFIG_BYTES = 2**24
 YAML_SUFFIXES = (".yaml", ".yml")
 Assignment = ast.Assign | ast.AnnAssign | ast.AugAssign
+_parse_shipped = lru_cache(maxsize=512)(ast.parse)  # one load reads each base several times
 
 
 class _YamlLoader(yaml.SafeLoader):  # type: ignore[misc]
@@ -41,6 +44,8 @@ def read_json(file: Path) -> Any:
 def parse_config(file: Path) -> ast.Module:
     """Return the statements of a Python config, or those that assign the keys of a YAML config.
 
+    The tree may be shared between calls, so it must not be changed.
+
     Raises:
         ConfigError, OSError, SyntaxError, ValueError: the file cannot be read.
     """
@@ -54,7 +59,7 @@ def parse_config(file: Path) -> ast.Module:
     ):
         text = value.join(re.split(rf"\{{\{{\s*{name}\s*\}}\}}", text))
     if file.suffix.lower() not in YAML_SUFFIXES:
-        return ast.parse(text)
+        return _parse_shipped(text) if file.parent == SHIPPED_CONFIG_DIR else ast.parse(text)
     try:
         values = yaml.load(text, _YamlLoader)
     except yaml.YAMLError as error:
