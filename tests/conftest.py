@@ -23,6 +23,9 @@ if timeout := os.environ.get("HF_HUB_ETAG_TIMEOUT"):
     os.environ["HF_HUB_ETAG_TIMEOUT"] = str(min(int(timeout), 24 * 60 * 60))
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
+import tests.support.bytecode  # noqa: F401  before the libraries, whose bytecode it caches
+
+# isort: split
 import cv2
 import mmengine.config  # noqa: F401  its yapf caches a file, which must be whole before processes share it
 import pytest
@@ -56,11 +59,7 @@ def pytest_cmdline_main(config):
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection():
-    """Spare the garbage collector the libraries and the tests, which stay until the end.
-
-    Bytecode is cached only until then: some tests limit the size of a file, and Python would leave
-    as much of it as it could write.
-    """
+    """Spare the garbage collector the libraries and the tests, which stay until the end."""
     gc.disable()
     try:
         return (yield)
@@ -70,8 +69,6 @@ def pytest_collection():
         atexit.register(gc.unfreeze)  # or extension modules report what was frozen as leaked
         gc.set_threshold(*gc.get_threshold()[:2], 200)  # full collections took 5 % of the time
         gc.enable()
-        sys.dont_write_bytecode = True
-        os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -104,6 +101,37 @@ def single_download_attempts():
     """No test waits for a server to recover; test_download_retries.py turns the retries on."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("zoo.convert.download.RETRY_SECONDS", ())
+        yield
+
+
+@pytest.fixture(autouse=True, scope="session")
+def cached_detections(pytestconfig, tmp_path_factory):
+    """Share the outputs of the published DETR between all workers and calls of pytest."""
+    if hasattr(pytestconfig, "cache"):
+        folder = pytestconfig.cache.mkdir("detections")
+    else:
+        folder = tmp_path_factory.mktemp("detections")
+    load = partial(import_module("tests.support.detector_cache").load_cached_model, folder)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("zoo.tracking.finders.networks.object_detector.load_model", load)
+        yield
+
+
+@pytest.fixture(autouse=True, scope="session")
+def cached_checkpoints():
+    """Unpickle the same bytes only once."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(torch, "load", import_module("tests.support.checkpoint_cache").load)
+        yield
+
+
+@pytest.fixture(autouse=True, scope="session")
+def short_animations():
+    """Let a run draw 6 frames for its GIF; all 48 take longer than a few steps."""
+    from components.hooks import summary
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(summary, "draw_frames", partial(summary.draw_frames, frames=6))
         yield
 
 

@@ -4,10 +4,13 @@ import gc
 import sys
 from importlib import import_module
 
-# Not mmengine.runner: it imports huggingface_hub, which reads HF_ENDPOINT and HF_HOME only once, so
-# that a fork would talk to the real Hub instead of the test's own.
-LIBRARIES = ["torch", "torch._dynamo", "torch.distributed.run", "torchvision", "mmengine.hooks"]
+import tests.support.bytecode  # noqa: F401  before the libraries, whose bytecode it caches
+
+# None may import huggingface_hub, as timm and transformers do. It reads HF_ENDPOINT and HF_HOME
+# only once, so that a fork would talk to the real Hub instead of the test's own.
+LIBRARIES = ["torch", "torch._dynamo", "torch.distributed.run", "torchvision", "mmengine.runner"]
 LIBRARIES += ["cv2", "scipy.optimize", "scipy.stats", "tifffile", "torchvision.transforms.v2"]
+LIBRARIES += ["torch.utils.tensorboard", "filelock", "psutil", "tqdm", "safetensors.torch"]
 
 gc.disable()
 sys.modules["triton"] = None  # at exit, it would report its frozen objects as leaked
