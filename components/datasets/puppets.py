@@ -220,7 +220,9 @@ class Puppets(GeneratedClips):
             patch = cv2.warpAffine(texture, matrix, (x1 - x0, y1 - y0))
             alpha = patch[:, :, 3]
             region = image[y0:y1, x0:x1]
-            behind = cv2.multiply(region, cv2.cvtColor(~alpha, cv2.COLOR_GRAY2RGB), scale=1 / 255)
+            behind = cv2.multiply(
+                region, cv2.cvtColor(255 - alpha, cv2.COLOR_GRAY2RGB), scale=1 / 255
+            )
             # No overflow: a colour multiplied by alpha never exceeds alpha.
             np.add(patch[:, :, :3], behind, out=region)
             parts[y0:y1, x0:x1][alpha > 127] = p + 1
