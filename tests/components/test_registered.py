@@ -13,6 +13,7 @@ import scipy.io
 import torch
 from torch import nn
 from torch.utils.data import DataLoader
+from torchvision.models.detection import keypoint_rcnn
 
 import registry
 from registry import ROLES, ConfigError
@@ -33,8 +34,6 @@ from tests.support.tiny.people import write_motion
 from tests.support.tiny.students import write_examples
 
 NAMES = sorted(PART_FILES)
-# These have no small form, so their check is slow.
-LARGE = {"bottlenecks/keypoint_rcnn", "detectors/sam2"}
 
 
 @pytest.fixture(scope="module")
@@ -100,11 +99,17 @@ def test_the_file_registers_its_path_and_nothing_else(name):
     assert registered == {name}
 
 
+@pytest.fixture
+def small_forms(monkeypatch):
+    """Shrink what no argument can: the matching of faces, and torchvision's head for keypoints."""
+    monkeypatch.setattr("zoo.drawing.portrait.feature_matching.NUM_STEPS", 2)
+    head = keypoint_rcnn.KeypointRCNNHeads
+    monkeypatch.setattr(keypoint_rcnn, "KeypointRCNNHeads", lambda x, ys: head(x, (4, ys[-1])))
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "name",
-    [pytest.param(name, marks=pytest.mark.slow) if name in LARGE else name for name in NAMES],
-)
+@pytest.mark.usefixtures("small_forms")
+@pytest.mark.parametrize("name", NAMES)
 def test_component(name, files, release):
     assert name in EXAMPLES, (
         f"{name} is new: give it a row of small constructor arguments in EXAMPLES of "

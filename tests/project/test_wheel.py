@@ -85,7 +85,7 @@ def python(wheel, tmp_path_factory):
     """The interpreter of an environment with the wheel."""
     python = isolated_venv(tmp_path_factory.mktemp("installed"))
     # the checkout may be installed among the borrowed packages
-    pip(python, "install", *OFFLINE, "--ignore-installed", wheel)
+    pip(python, "install", *OFFLINE, "--ignore-installed", "--no-compile", wheel)
     return python
 
 

@@ -83,7 +83,8 @@ def test_an_argument_written_with_another_type_or_later_is_reported():
 
 
 def test_a_childs_backbone_replaces_the_initial_weights_of_the_encoder():
-    text = "model = dict(backbone=dict(type='encoders/pretrained'))"
+    backbone = "type='encoders/pretrained', name='test_vit', layers=(0, 1), input_size=64"
+    text = f"model = dict(backbone=dict({backbone}))"
     assert load_config(child("mine.py", "sanchez_puppets", text))["train"]["init"] == {}
 
 
@@ -115,7 +116,8 @@ def test_a_saved_config_runs_no_init_file():
 
 @pytest.mark.slow
 def test_a_pretrained_network_inherits_neither_the_name_nor_the_weights_of_another():
-    cfg = load_config("bkind_puppets", {"model.encoder.type": "encoders/pretrained"})
+    options = {"model.encoder.type": "encoders/pretrained", "model.encoder.input_size": 56}
+    cfg = load_config("bkind_puppets", options)
     parts = find_parts(cfg["model"]).values()
     [backbone] = [node for node in parts if node["type"] == "encoders/pretrained"]
     assert not {"name", "weights"} & backbone.keys()

@@ -29,6 +29,7 @@ NARROW_BBC |= {"model.encoder.stem_width": 2, "model.appearance_encoder.features
 NARROW_BBC |= {"model.appearance_encoder.out_channels": 4, "model.decoder.appearance_channels": 4}
 SMALL = {"image_size": 32, "width": 4, "data.train.clips": 2, "train.amp": False, **QUIET}
 SMALL |= {"train.lr_factors": (), "data.transforms": []}
+SMALL |= {"model.encoder.stacks": 1, "model.encoder.depth": 1}
 LOG_ROUNDING = 1.5e-6  # losses are logged with six decimals
 # Training amplifies rounding errors, so those of float32 would hide a small fault.
 TRAIN_IN_FLOAT64 = """

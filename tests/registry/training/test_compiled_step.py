@@ -23,6 +23,9 @@ OPTIONS = {
     "factorized_bbc": {"image_size": 64},
     "fomm_vox": {"image_size": 128},
 }
+# Tracing takes a time in proportion to the layers, and further scales and taps only repeat these.
+SHALLOW = {"image_size": 64, "model.prior.critic.scales": 2}
+SHALLOW |= {"losses.perceptual.taps": ("input", "conv1_2", "conv2_2")}
 
 
 @pytest.fixture(autouse=True)
@@ -31,9 +34,9 @@ def fresh_compiler():
     torch.compiler.reset()
 
 
-def build_step(name):
+def build_step(name, options=()):
     """Return the module that is trained, and a collated batch for it."""
-    cfg = load_config(name, NARROW | OPTIONS[name])
+    cfg = load_config(name, NARROW | OPTIONS[name] | dict(options))
     torch.manual_seed(0)
     transforms = build(list(cfg["data"].get("transforms", ())), "data.transforms", "transforms")
     module = TrainModule(build_model(cfg), build(cfg["losses"], "losses", "losses"), transforms)
@@ -70,7 +73,8 @@ class ToFloat64:
 @torch._inductor.config.patch(fallback_random=True)  # the pool then draws as it does eagerly
 def test_a_step_is_one_graph_with_the_eager_gradients(name, backend):
     """``aot_eager`` traces both passes as Inductor does, but spares minutes of compiling C++."""
-    eager, arrays = build_step(name)
+    is_shallow = (name, backend) == ("keypointgan_h36m", "aot_eager")
+    eager, arrays = build_step(name, SHALLOW if is_shallow else ())
     eager.double().transforms.append(ToFloat64())
     compiled = copy.deepcopy(eager)
     compiled.compile_losses(cuda_graphs=False, fullgraph=True, backend=backend)

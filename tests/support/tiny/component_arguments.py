@@ -79,7 +79,7 @@ EXAMPLES = {
     "bottlenecks/coordinates": dict(num_landmarks=3, in_channels=8),
     "bottlenecks/direction": {},
     "bottlenecks/gaussian": {},
-    "bottlenecks/keypoint_rcnn": dict(weights="random", input_size=64),
+    "bottlenecks/keypoint_rcnn": dict(weights="random", input_size=32),
     "bottlenecks/monkeynet": {},
     "bottlenecks/near_prior": dict(num_landmarks=3),
     "bottlenecks/peak": {},

@@ -8,6 +8,7 @@ import pytest
 import zoo
 from components.data.media.video_writer import write_video
 from components.datasets.simple_h36m import JOINT_NAMES
+from components.diagnostics import verdict
 from registry import build, load_config
 from registry.errors import ConfigError
 from tests.support.runs import SHORTEST, write_config
@@ -16,6 +17,15 @@ from zoo.training import rehearsal
 from zoo.training.rehearsal import describe_speed, rehearsal_config
 
 NO_DOWNLOAD = {"losses.perceptual.weights": "random"}
+
+
+@pytest.fixture
+def few_figures(monkeypatch):
+    """Drawing the figures would take longer than the few steps."""
+    monkeypatch.setattr(rehearsal, "SCORED_CLIPS", {"fit": 2, "test": 1})
+    monkeypatch.setattr(rehearsal, "SCORED_FRAMES_PER_CLIP", 4)
+    monkeypatch.setattr(rehearsal, "PRIOR_POSES", 16)
+    monkeypatch.setattr(verdict, "NUM_IMAGES", verdict.MIN_IMAGES)
 
 
 @pytest.mark.parametrize(("name", "total"), [("keypointgan_h36m", 16), ("factorized_bbc", 128)])
@@ -52,6 +62,7 @@ def test_the_time_of_the_real_run_follows_from_the_usual_step():
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("few_figures")
 def test_a_metric_that_figures_cannot_serve_costs_only_the_scores(tmp_path, capsys):
     metric = {"type": "metrics/keypoint_error"}  # of three landmarks, against all joints
     cfg = load_config(write_config(tmp_path, text=SHORTEST), {"evaluate.metrics.named": metric})
@@ -71,11 +82,12 @@ def test_a_config_that_needs_labels_is_refused():
         pytest.param("factorized_bbc", True, marks=pytest.mark.exhaustive),
     ],
 )
+@pytest.mark.usefixtures("short_summaries", "few_figures")
 def test_it_runs_in_a_folder_of_its_own(name, has_clip, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     frames = np.random.default_rng(0).integers(256, size=(8, 48, 64, 3), dtype=np.uint8)
     write_video(tmp_path / "clip.mp4", list(frames), 25)
-    options = ["width=4", "train.iterations=2", "train.batch_size=2"]
+    options = ["width=4", "image_size=96", "train.iterations=2", "train.batch_size=2"]
     options += [*["critic_width=4"] * (not has_clip), "data.workers=0"]
     options += ["losses.perceptual.weights=random", "losses.perceptual.width=4"]
     assert not main(

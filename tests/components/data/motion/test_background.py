@@ -71,7 +71,7 @@ def test_the_scene_of_a_recording_is_kept_and_cut_as_the_frames_are(tmp_path, mo
     for t in range(80):
         frame = animal(scene, *walk(t))
         cv2.imwrite(f"walk/{t:03d}.png", frame[..., ::-1])
-    assert main(["prepare", "video", "walk", "--out", "set"]) == 0
+    assert main(["prepare", "video", "walk", "--out", "set", "--finder", "motion"]) == 0
     capsys.readouterr()
     data = Frames(root="set", image_size=64, scene=True)
     sample = data.sample(40, np.random.default_rng(0))

@@ -153,7 +153,10 @@ def test_its_landmarks_are_those_of_the_drawing_and_can_be_moved(model):
 
 
 @pytest.mark.slow
-def test_a_config_without_training_becomes_a_run_unless_a_part_needs_it(tmp_path, capsys):
+def test_a_config_without_training_becomes_a_run_unless_a_part_needs_it(
+    tmp_path, capsys, monkeypatch
+):
+    monkeypatch.setattr("zoo.drawing.portrait.feature_matching.NUM_STEPS", 2)  # random features
     encoder = {"type": "encoders/pretrained", **BACKBONE}
     config, run = tmp_path / "mine.py", tmp_path / "run"
     text = "_base_ = 'flow_portraits.py'\nmodel = dict(encoder={}, flow=dict(patch_size=6))"
