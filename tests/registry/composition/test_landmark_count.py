@@ -81,3 +81,15 @@ def test_a_swap_keeps_the_number_that_a_child_or_a_saved_config_has_chosen(load)
         assert cfg["model"]["encoder"] == IMM | {"num_landmarks": 6}
     cfg = load(CHILD, {"model.decoder": dict(type="decoders/light_unet", width=2)})
     assert cfg["model"]["decoder"]["num_landmarks"] == count(cfg) == 6
+
+
+def test_a_second_load_runs_no_model_and_shares_nothing_with_the_first(tmp_path, monkeypatch):
+    (file := tmp_path / "own.py").write_text(OWN.format(IMM))
+    first = load_config(file)
+    assert first["model"]["encoder"]["num_landmarks"] == 5
+    first["model"]["encoder"]["num_landmarks"] = 9
+    assert load_config(file, {"num_landmarks": 3})["model"]["encoder"]["num_landmarks"] == 3
+    monkeypatch.setattr("registry.composition.completion.complete", None)
+    second = load_config(file, {"train.lr": 0.5})
+    assert second["model"]["encoder"]["num_landmarks"] == 5
+    assert second["worked_out"] == first["worked_out"]
