@@ -13,6 +13,7 @@ THRESHOLDS_KEY = "predict_thresholds"  # the argument of a pipeline that takes t
 MAX_ZOOMS, MAX_FRAMES, MAX_FLOW_INTERVAL = 32, 16384, 64
 RANGES: dict[str, tuple[float, float]] = {
     "high_instance_score": (0.001, 1),
+    "clear_zoom_score": (0, 1),
     "chunk_frames": (1, 1024),
     "max_chunk_megapixels": (0, 256),
     "follow_chunk_factor": (1, 16),
@@ -45,7 +46,7 @@ class PredictThresholds:
         min_presence: an instance with a lower score is faint. It counts only if it continues a
             clear one in a video, or touches one in an image, whatever number of animals is given.
         clear_keypoint_score: an instance is also clear if its keypoints have this mean score.
-            A value above 1 turns that off.
+            None turns that off.
         scenery_tolerance: in a video, a detection is an object if its place looks the same, within
             so many grey levels, while all animals are elsewhere. 0 turns that off.
         max_faint_frames: for which a faint instance continues a clear one, unless it ends in one.
@@ -123,7 +124,7 @@ class PredictThresholds:
     min_expected_score: float = 0.15
     high_instance_score: float = 0.6
     min_presence: float = 0.25
-    clear_keypoint_score: float = 1000.0
+    clear_keypoint_score: float | None = None
     scenery_tolerance: float = 0.0
     max_faint_frames: int = 8
     fallback_score_ratio: float = 0.0
@@ -180,7 +181,7 @@ class PredictThresholds:
     max_flow_error: float = 0.06
     max_flow_misses: float = 0.3
     zoom_frame_interval: int = 1
-    clear_zoom_score: float = 1000.0
+    clear_zoom_score: float | None = None
     min_keypoint_score: float = 0.0
 
     def __post_init__(self) -> None:
@@ -198,6 +199,9 @@ class PredictThresholds:
                 least, most = RANGES.get(name, (1, MAX_FRAMES) if is_whole else (0, 1000))
                 expected = f"a {'whole ' * is_whole}number from {least} to {most}"
                 is_valid = _is_within(value, least, most) and (type(value) is int or not is_whole)
+                if item.default is None:
+                    expected += ", or None"
+                    is_valid = is_valid or value is None
             if not is_valid:
                 raise ValueError(f"predict_thresholds.{name} must be {expected}, not {value!r}.")
 

@@ -8,7 +8,9 @@ from registry.conditions import find_ineffective
 from registry.config.sections import SECTIONS
 from registry.migrations.defaults import with_former_defaults
 from registry.migrations.renames import ARGUMENTS, COMPONENTS, VARIABLES
+from registry.migrations.thresholds import migrate_thresholds
 from registry.roles import MODEL_ROLES, ROLES
+from registry.thresholds import THRESHOLDS_KEY
 
 RELEASE_KEY = "written_by"  # of a config.json and of a checkpoint; files before 0.11.0 lack it
 FORMER_KEYS = {("data", "crop_at_inference")}  # every model that has learned from crops now crops
@@ -76,6 +78,8 @@ def migrate_components(
     name = node["type"] = COMPONENTS.get(node["type"], node["type"])
     node = {ARGUMENTS.get(name, {}).get(key, key): value for key, value in node.items()}
     node = ADAPTERS[name](node) if name in ADAPTERS else node
+    if THRESHOLDS_KEY in node:
+        node[THRESHOLDS_KEY] = migrate_thresholds(node[THRESHOLDS_KEY])
     role, slash, _ = name.partition("/")
     if not (slash and role in roles):
         return node

@@ -150,7 +150,7 @@ def test_between_two_keyframes_only_their_individuals_are_tried(seen):
     assert sum(seen) == 5
 
 
-@pytest.mark.parametrize(("threshold", "is_searched"), [(1000.0, True), (0.1, False)])
+@pytest.mark.parametrize(("threshold", "is_searched"), [(None, True), (0.1, False)])
 def test_no_other_zoom_is_tried_on_a_clip_that_is_clear_without(
     threshold, is_searched, monkeypatch
 ):

@@ -80,6 +80,8 @@ def test_thresholds_change_the_result_and_are_stored_with_a_model(tmp_path):
         ({"chunk_frames": 0}, "whole number from 1"),
         ({"detection_interval": 2.5}, "whole number"),
         ({"min_instance_score": float("nan")}, "number from 0"),
+        ({"clear_zoom_score": 1000}, "from 0 to 1, or None"),
+        ({"min_presence": None}, "not None"),
         ({"zooms": [0]}, "list of at most"),
         ({"max_shift": "far"}, "not 'far'"),
     ],

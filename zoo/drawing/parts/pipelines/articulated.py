@@ -102,7 +102,7 @@ class Articulated(RenderingPipeline):
         image_size: int = 256,
         calibration: tuple[float, float, float] = UNCALIBRATED,
         min_mean_score: float = 0.0,
-        predict_thresholds: Mapping[str, float | bool | Sequence[float]] | None = None,
+        predict_thresholds: Mapping[str, float | bool | Sequence[float] | None] | None = None,
         edges: Sequence[tuple[int, int]] = (),
     ) -> None:
         super().__init__()

@@ -77,7 +77,7 @@ class Heads(RenderingPipeline):
         motion: MotionNetwork | None = None,
         tta_flip_pairs: Sequence[Sequence[int]] | None = None,
         tracker: Tracker | OnlineTracker | None = None,
-        predict_thresholds: Mapping[str, float | bool | Sequence[float]] | None = None,
+        predict_thresholds: Mapping[str, float | bool | Sequence[float] | None] | None = None,
         edges: Sequence[tuple[int, int]] = (),
     ) -> None:
         super().__init__()

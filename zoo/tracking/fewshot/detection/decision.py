@@ -17,6 +17,7 @@ from components.data.store.view_direction import UPRIGHT_ROTATION_DEG
 from registry.data.loader import evenly_spaced
 from registry.errors import ConfigError, format_error
 from registry.io import checkpoint
+from registry.migrations.thresholds import migrate_thresholds
 from registry.protocols import InstanceDetector
 from registry.runtime import shell
 from registry.runtime.progress import log_to, write_line
@@ -184,9 +185,8 @@ def learn_detector(
             "command continues."
         ) from error
     new_crops = folder / CROPS_DIR if about["new_crops"] else None
-    return TrainedDetector(
-        about["detector"], state["model"], new_crops, single, about.get("thresholds", {})
-    )
+    thresholds = migrate_thresholds(about.get("thresholds", {}))
+    return TrainedDetector(about["detector"], state["model"], new_crops, single, thresholds)
 
 
 def other_labels_error(out: Path) -> ConfigError:

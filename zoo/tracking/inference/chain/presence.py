@@ -20,8 +20,10 @@ NO_LINK = -1
 
 def is_clear(estimates: Estimates, thresholds: PredictThresholds) -> Array:
     """Return which instances (M,) are animals by their own scores."""
-    has_clear_pose = estimates.keypoint_scores.mean(axis=1) >= thresholds.clear_keypoint_score
-    return np.asarray(has_clear_pose | ~(estimates.scores < thresholds.min_presence))
+    clear = ~(estimates.scores < thresholds.min_presence)
+    if thresholds.clear_keypoint_score is not None:
+        clear |= estimates.keypoint_scores.mean(axis=1) >= thresholds.clear_keypoint_score
+    return np.asarray(clear)
 
 
 def find_present(

@@ -99,7 +99,7 @@ def choose_zoom(
 def _measure_clear_frames(detection: TopDown, scorer: _Scorer) -> float | None:
     """Return the zoom that a detector for any size measures; None if that is in doubt."""
     needed = detection.thresholds.clear_zoom_score
-    if needed > 1 or not detection.detector.any_size or not (zoom := scorer.measure(1.0)):
+    if needed is None or not detection.detector.any_size or not (zoom := scorer.measure(1.0)):
         return None
     high = detection.thresholds.high_instance_score
     num_sure = sum(each.scores.max(initial=0) >= high for each in scorer.detect(1.0))
@@ -128,7 +128,7 @@ def _compare_zooms(detection: TopDown, scorer: _Scorer) -> float:
         best_score, zoom = max(map(rate, near_zooms), default=(0.0, 1.0))
         return zoom if best_score > needed else 1.0
     min_score = thresholds.min_zoom_score_ratio * expected
-    is_clear = unzoomed >= thresholds.clear_zoom_score
+    is_clear = thresholds.clear_zoom_score is not None and unzoomed >= thresholds.clear_zoom_score
     best_score, zoom = (0.0, 1.0) if is_clear else _search(scorer, thresholds, unzoomed, expected)
     gain = 1 if any_size else thresholds.min_zoom_gain
     if best_score <= max(gain * unzoomed, min_score):

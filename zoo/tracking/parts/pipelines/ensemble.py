@@ -86,7 +86,7 @@ class Ensemble(Detector):
         min_mean_score: float = 0.0,
         instance_detector: InstanceDetector | None = None,
         tracker: Tracker | OnlineTracker | None = None,
-        predict_thresholds: Mapping[str, float | bool | Sequence[float]] | None = None,
+        predict_thresholds: Mapping[str, float | bool | Sequence[float] | None] | None = None,
         edges: Sequence[tuple[int, int]] = (),
     ) -> None:
         super().__init__(encoder=encoder, bottleneck=bottleneck, tta_rotations=tta_rotations)
