@@ -26,7 +26,6 @@ model = dict(
         chunk_frames=32,
         max_chunk_megapixels=12,
         detection_interval=8,
-        check_interval=16,
     )
 )
 data = dict(

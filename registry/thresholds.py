@@ -8,6 +8,8 @@ from typing import Any
 from registry.errors import did_you_mean
 
 THRESHOLDS_KEY = "predict_thresholds"  # the argument of a pipeline that takes them
+# Their rules were deleted. Stored files are read without them; never give one a new meaning.
+DELETED_THRESHOLDS = frozenset({"check_interval"})
 
 # These limits keep the values of a downloaded package from dividing by zero or filling the memory.
 MAX_ZOOMS, MAX_FRAMES, MAX_FLOW_INTERVAL = 32, 16384, 64
@@ -75,7 +77,6 @@ class PredictThresholds:
         max_flow_misses: if a larger share of the points is missed, each weighted by its score, the
             networks also see the frame in the middle.
         detection_interval: frames between two detections, while several animals are stable.
-        check_interval: frames after which a pose is also estimated without the previous one.
         max_shift: the largest move of an animal from one frame to the next.
         max_stable_shift: the largest move of an animal that is followed without the detector.
         doubtful_score_ratio: a pose is checked if its score falls to this share of the last one.
@@ -142,7 +143,6 @@ class PredictThresholds:
     keyframe_score_ratio: float = 0.9
 
     detection_interval: int = 4
-    check_interval: int = 8
     max_shift: float = 0.3
     max_stable_shift: float = 0.08
     doubtful_score_ratio: float = 0.8
@@ -214,6 +214,8 @@ class PredictThresholds:
         """
         names = [item.name for item in fields(cls)]
         for name in values or ():
+            if name in DELETED_THRESHOLDS:
+                raise ValueError(f"predict_thresholds.{name} no longer exists. Leave it out.")
             if name not in names:
                 raise ValueError(f"predict_thresholds has no '{name}'.{did_you_mean(name, names)}")
         return cls(**values or {})

@@ -1,6 +1,7 @@
 """The thresholds of prediction that earlier releases stored."""
 
 from registry.migrations.configs import migrate_architecture, migrate_config
+from registry.migrations.thresholds import migrate_threshold_overrides
 from registry.thresholds import PredictThresholds
 
 
@@ -20,3 +21,24 @@ def test_the_teacher_of_a_stored_run_is_migrated_too():
     teacher = {"type": "pipelines/ensemble", "predict_thresholds": {"clear_zoom_score": 1000}}
     model = migrate_config({"model": {"teacher": teacher}})["model"]
     assert model["teacher"]["predict_thresholds"] == {"clear_zoom_score": None}
+
+
+def test_a_deleted_threshold_is_dropped_but_an_unknown_one_stays_to_be_reported():
+    stored = {"check_interval": 16, "max_shift": 0.2, "max_shif": 0.1}
+    assert read_from_package(stored) == {"max_shift": 0.2, "max_shif": 0.1}
+
+
+def test_the_recorded_overrides_of_a_package_are_migrated_in_every_spelling():
+    stored = {
+        "model": {"predict_thresholds": {"check_interval": 16, "max_shift": 0.2}},
+        "model.predict_thresholds": {"check_interval": 16},
+        "model.predict_thresholds.check_interval": 16,
+        "model.predict_thresholds.clear_zoom_score": 1000,
+        "train.check_interval": 4,
+    }
+    assert migrate_threshold_overrides(stored) == {
+        "model": {"predict_thresholds": {"max_shift": 0.2}},
+        "model.predict_thresholds": {},
+        "model.predict_thresholds.clear_zoom_score": None,
+        "train.check_interval": 4,
+    }

@@ -23,6 +23,7 @@ from registry.evaluation.evaluator import build_metrics, evaluate
 from registry.io import checkpoint
 from registry.io.start_weights import read_start
 from registry.migrations.former_configs import config_of_model, find_former_config
+from registry.migrations.thresholds import migrate_threshold_overrides
 from registry.runtime import shell
 from registry.runtime.distributed import leave_together
 from registry.runtime.progress import write_line
@@ -290,7 +291,7 @@ def _find_training_config(
             f"keypoint-zoo evaluate CONFIG --checkpoint {shell.quote(str(ref))}"
         )
     config_file = config_of_model(config_file, _model_section(model)["model"])
-    options = dict(training.get("overrides") or entry.options)
+    options = migrate_threshold_overrides(training.get("overrides") or entry.options)
     redacted = [key for key, value in options.items() if '"PATH"' in json.dumps(value)]
     required = [key for key in redacted if key.startswith(("data.test", "data.fit", "evaluate"))]
     if required and not has_data and required[0] not in overrides:

@@ -77,6 +77,7 @@ def test_thresholds_change_the_result_and_are_stored_with_a_model(tmp_path):
     ("values", "message"),
     [
         ({"max_shif": 1}, "Did you mean 'max_shift'"),
+        ({"check_interval": 8}, "no longer exists. Leave it out"),
         ({"chunk_frames": 0}, "whole number from 1"),
         ({"detection_interval": 2.5}, "whole number"),
         ({"min_instance_score": float("nan")}, "number from 0"),

@@ -83,8 +83,7 @@ class Follower:
                     self.detections.append(last.crops)
                     found.append(last := followed)
                     continue
-            check_all = not t % self.thresholds.check_interval
-            last, is_stable = self._search(frame, last, check_all)
+            last, is_stable = self._search(frame, last)
             found.append(last)
         if self.detection.given_count:  # an animal that was found again tells where it came from
             for t in reversed(range(len(frames) - 1)):
@@ -114,7 +113,7 @@ class Follower:
         scores = np.divide(found.scores, ratings, out=found.scores.copy(), where=ratings > 0)
         return _Found(Detections(centers, found.sides, scores), found.peaks)
 
-    def _search(self, frame: Frame, last: _Found, check_all: bool) -> tuple[_Found, bool]:
+    def _search(self, frame: Frame, last: _Found) -> tuple[_Found, bool]:
         """Return the instances by the detector, and whether all animals continue without doubt."""
         [detections], count = self.detection.detect([frame], self.zoom), self.detection.given_count
         self.detections.append(detections)
@@ -130,7 +129,7 @@ class Follower:
         is_stable = len(rows) == count and self._is_stable(found, seen)
         has_dropped = found.mean_score < self.thresholds.doubtful_score_ratio * seen.mean_score
         if is_guided:
-            self._check(frame, found, check_all | is_fast | has_dropped)
+            self._check(frame, found, is_fast | has_dropped)
         if count:
             found = found.join(self._find_again(frame, last.take(_others(len(last.peaks), rows))))
         kept, new = self._choose(found), listed[_others(len(listed), columns)]
