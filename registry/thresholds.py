@@ -12,7 +12,9 @@ THRESHOLDS_KEY = "predict_thresholds"  # the argument of a pipeline that takes t
 DELETED_THRESHOLDS = frozenset({"check_interval"})
 
 # These limits keep the values of a downloaded package from dividing by zero or filling the memory.
-MAX_ZOOMS, MAX_FRAMES, MAX_FLOW_INTERVAL = 32, 16384, 64
+MAX_ZOOMS = 32
+MAX_FRAMES = 16384
+MAX_FLOW_INTERVAL = 64
 RANGES: dict[str, tuple[float, float]] = {
     "high_instance_score": (0.001, 1),
     "clear_zoom_score": (0, 1),
@@ -35,87 +37,104 @@ RANGES: dict[str, tuple[float, float]] = {
 class PredictThresholds:
     """The settings of detection, following, zoom and decoding; a package stores all of them.
 
-    ``pipelines/ensemble`` takes them by name in ``predict_thresholds``. Distances and shifts are in
-    sides of an animal's crop, unless a unit is given.
+    ``pipelines/ensemble`` takes them by name in ``predict_thresholds``. Distances are fractions of
+    the side of an instance's crop, unless a unit is given. A *zoom* is the size of the subjects
+    relative to those of the training frames. The *zoom score* of a frame is the mean keypoint score
+    of its best detection, reduced if the detection score is below ``high_instance_score``.
 
     Attributes:
-        min_instance_score: a detection with a lower score is no animal.
-        min_expected_score: the same, while fewer than the given number of animals are found.
-        min_relative_score: a detection below ``high_instance_score`` also needs this share of the
-            best score in its frame, both before and after its pose has been rated. That spares a
-            slow network the crops of clutter.
-        high_instance_score: a detection with this score certainly is an animal.
-        min_presence: an instance with a lower score is faint. It counts only if it continues a
-            clear one in a video, or touches one in an image, whatever number of animals is given.
-        clear_keypoint_score: an instance is also clear if its keypoints have this mean score.
-            None turns that off.
-        scenery_tolerance: in a video, a detection is an object if its place looks the same, within
-            so many grey levels, while all animals are elsewhere. 0 turns that off.
-        max_faint_frames: for which a faint instance continues a clear one, unless it ends in one.
-        fallback_score_ratio: in a frame without a clear instance, the keypoints are looked for in
-            a wider view. They count if their mean score is this share of the model's
-            ``min_mean_score``. 0 turns that off.
-        min_pose_distance: two crops whose poses are nearer than this show the same animal.
-        min_point_distance: two points that are nearer than this are on the same part of a body.
-        chunk_frames: the length of the chunks of a video, which are processed independently.
-        max_chunk_megapixels: large frames come in shorter chunks, of at most this size.
-        follow_chunk_factor: multiplies the chunk length for several animals, since a hidden animal
-            is only recovered within a chunk.
-        bilinear_crops: whether a crop is shrunk by halving and bilinear interpolation, which is
-            several times as fast as averaging by area.
-        tta_skip_confidence: in a video, test-time augmentation is skipped above this confidence.
-        tta_rotation_step: below it, every so many of the rotations are tried; 2 is a half turn.
-        keyframe_min_score: a single animal's crop is interpolated only between such detections.
-        keyframe_max_shift: it is interpolated only if it moves less between two keyframes.
-        keyframe_score_ratio: the detector runs after all if the keypoints of an interpolated crop
-            score at most this share of those in the keyframes.
-        flow_interval: in a video, the networks see at least every so many frames, and optical flow
-            carries the points through the others. At 1, they see all. ``predict`` can override it.
-        flow_side: the side in pixels to which an animal's crop is resized for the flow.
-        max_flow_error: a point is missed if the flow carries it further than this from where the
-            networks find it in the next keyframe, or in the one before.
-        max_flow_misses: if a larger share of the points is missed, each weighted by its score, the
-            networks also see the frame in the middle.
-        detection_interval: frames between two detections, while several animals are stable.
-        max_shift: the largest move of an animal from one frame to the next.
-        max_stable_shift: the largest move of an animal that is followed without the detector.
-        doubtful_score_ratio: a pose is checked if its score falls to this share of the last one.
-        lost_score_ratio: an animal is lost if its score falls to this share.
-        continuity_bonus: multiplies the score of a detection that continues a pose.
-        followed_score: the score of an instance that is followed but not detected.
-        num_spare_detections: detections that are tried beyond the number of missing animals.
-        zooms: the sizes of the animals, relative to those of training, that are tried.
-        near_zooms: those that are tried if the score is already sufficient without a zoom.
-        smaller_zooms: tried in turn, for as long as the smallest zoom so far is the best.
-        larger_zooms: the same for the largest.
-        zoom_frame_interval: the zooms are tried on six frames of a video, but on at most one in so
-            many. That spares a slow network most of the search in a short clip.
-        clear_zoom_score: if the frames have this score without a zoom, ``zooms`` are not tried. A
-            detector for any size then only measures the zoom on its crops. Up to 1, it also spares
-            a video that search if the measured zoom has this score, or if the detector is sure of
-            a size near the usual one and the pose has ``min_mean_score``.
-        min_keypoint_score: a keypoint with a lower score is left out, as with ``min_score``.
-        same_crop_distance: crops of two zooms count as one if their centres and their sides differ
-            by less. That spares passes of a slow network.
-        max_worse_zooms: ``zooms`` are tried from the largest on. Once one is good enough, the
-            search ends after so many worse ones.
-        own_zoom_score_ratio: an image of a folder gets a search of its own if its score is below
-            this share of the model's ``min_mean_score``.
-        min_zoom_gain: the factor by which a zoom must raise the score to be chosen.
-        min_near_zoom_gain: what a near zoom must add to the score. It must also halve its gap to 1.
-        min_zoom_score_ratio: no zoom is chosen below this share of the model's ``min_mean_score``.
-        measured_zoom_ratio: the zoom that is measured on the crops needs this share of the best
-            score.
-        max_sequence_step: images are tracked as a sequence if most poses move less than this.
-        peak_radius: the radius of one mode of a heatmap, as a share of the heatmap's side.
-        min_peak_ratio: a peak below this share of the first one's score never replaces it.
-        min_step_px: the least typical step of a keypoint in pixels, for one that is at rest.
-        free_steps: a move of up to this many typical steps costs nothing in decoding over time.
-        tail_exponent: the probability of a longer move falls with this power of its length.
-        max_move_cost: in nats; after a cut or an occlusion, a point can be anywhere.
-        decode_frames: a video is decoded in steps of this many frames.
-        decode_frames_behind: the earlier frames that each step has in view.
-        decode_frames_ahead: the later frames that each step has in view.
+        min_instance_score: minimum detection score of an instance.
+        min_expected_score: minimum detection score while fewer instances are found than the user
+            has asked for.
+        min_relative_score: minimum score as a fraction of the best one in the frame, for detections
+            below ``high_instance_score``. It is applied before and after pose estimation, and saves
+            passes on clutter.
+        high_instance_score: detection score from which an instance counts as certain.
+        min_presence: instance score below which an instance is *faint*. A faint instance is kept
+            only if it continues a confident one in a video, or touches one in an image, even if the
+            number of individuals is given.
+        clear_keypoint_score: mean keypoint score from which an instance is confident whatever its
+            detection score. None turns this off.
+        scenery_tolerance: in grey levels. A detection in a video is rejected as background if its
+            patch matches, within this tolerance, a frame in which all animals are elsewhere.
+            0 turns this off.
+        max_faint_frames: number of frames for which a faint instance may continue a confident one.
+            There is no limit between two confident instances.
+        fallback_score_ratio: in a frame without a confident instance, the pose network runs on a
+            wider crop. Its pose is kept if the mean keypoint score reaches this fraction of the
+            model's ``min_mean_score``. 0 turns this off.
+        min_pose_distance: median keypoint distance below which two poses are duplicates.
+        min_point_distance: distance below which two keypoints lie on the same body part.
+        chunk_frames: length of the chunks of a video, which are processed independently.
+        max_chunk_megapixels: maximum size of a chunk, which shortens the chunks of large frames.
+        follow_chunk_factor: multiplies the chunk length for several animals, since an occluded
+            animal is only recovered within a chunk.
+        bilinear_crops: whether crops are downsampled by repeated halving and bilinear
+            interpolation, which is several times as fast as area interpolation.
+        tta_skip_confidence: confidence from which test-time augmentation is skipped in a video.
+        tta_rotation_step: stride through the test-time rotations for the other crops of a video.
+            With four rotations, 2 adds only the one by 180 degrees.
+        keyframe_min_score: minimum detection score in two keyframes for the crop of a single animal
+            to be interpolated between them, instead of running the detector.
+        keyframe_max_shift: maximum displacement between these keyframes.
+        keyframe_score_ratio: the detector runs on an interpolated frame after all if the mean
+            keypoint score is at most this fraction of that in the keyframes.
+        flow_interval: maximum number of frames between two keyframes of a video. The networks run
+            on keyframes, and optical flow propagates the keypoints between them. At 1, every frame
+            is a keyframe. ``predict`` can override it.
+        flow_side: side in pixels to which a crop is resized for the optical flow.
+        max_flow_error: maximum distance between a propagated keypoint and the network's estimate in
+            the next or the previous keyframe.
+        max_flow_misses: maximum fraction of keypoints, weighted by score, that may exceed
+            ``max_flow_error``. Above it, the frame in the middle becomes a keyframe.
+        detection_interval: frames between two runs of the detector while several animals are
+            followed and all are stable.
+        max_shift: maximum displacement of an animal between consecutive frames.
+        max_stable_shift: maximum displacement for an animal to be followed without the detector.
+        doubtful_score_ratio: a followed pose is estimated again without the previous one if its
+            mean score falls below this fraction of the previous frame's.
+        lost_score_ratio: a followed animal is lost if its mean score falls below this fraction.
+        continuity_bonus: multiplies the score of a detection that continues a followed pose.
+        followed_score: score assigned to an instance that is followed but not detected.
+        num_spare_detections: detections that are tried in addition to one per missing animal.
+        zooms: candidates of the zoom search.
+        near_zooms: the only candidates if the zoom score at 1 already reaches ``min_mean_score``
+            and the detector was trained for one size.
+        smaller_zooms: further candidates if the smallest of ``zooms`` is best. They are tried in
+            order until the score stops rising.
+        larger_zooms: further candidates if the largest of ``zooms`` is best, tried likewise.
+        zoom_frame_interval: the zoom search samples six frames of a video, but at most one per this
+            many frames, which saves passes in a short clip.
+        clear_zoom_score: zoom score at 1 from which ``zooms`` are not tried; a detector for any
+            size then only measures the zoom from its boxes. In a video, the search is also skipped
+            if the measured zoom reaches this score, or if confident detections have nearly the
+            usual size and their poses reach ``min_mean_score``. None turns all of this off.
+        min_keypoint_score: keypoints with a lower score are left out, as with ``min_score``.
+        same_crop_distance: crops at two zooms share one pass of the network if their centres and
+            their sides differ by at most this distance.
+        max_worse_zooms: patience of the search, which tries ``zooms`` in descending order. Once a
+            zoom reaches ``min_mean_score``, the search stops after this many worse candidates.
+        own_zoom_score_ratio: an image in a folder gets its own zoom search if its zoom score is
+            below this fraction of ``min_mean_score``.
+        min_zoom_gain: factor by which a zoom must raise the score to replace 1, for a detector that
+            was trained for one size.
+        min_near_zoom_gain: amount by which one of ``near_zooms`` must raise the score. It must also
+            halve the score's distance to 1.
+        min_zoom_score_ratio: minimum score of a chosen zoom, as a fraction of ``min_mean_score``.
+        measured_zoom_ratio: the zoom measured from the detected boxes replaces the best candidate
+            if it reaches this fraction of that candidate's score.
+        max_sequence_step: images are tracked as a sequence if three quarters of the poses move less
+            than this distance from one image to the next.
+        peak_radius: radius of one mode of a heatmap, as a fraction of the heatmap's side.
+        min_peak_ratio: secondary peaks below this fraction of the first peak's score are discarded.
+        min_step_px: lower bound in pixels on a keypoint's typical step between frames.
+        free_steps: a move of up to this many typical steps has no cost in Viterbi decoding.
+        tail_exponent: exponent of the power law by which the probability of a longer move falls.
+        max_move_cost: upper bound in nats on the cost of a move, since a keypoint can be anywhere
+            after an occlusion.
+        decode_frames: number of frames that each step of the Viterbi decoding decides.
+        decode_frames_behind: earlier frames that each step takes as context.
+        decode_frames_ahead: later frames that each step takes as context.
 
     Raises:
         ValueError: a value is out of range, or of the wrong type.
@@ -186,14 +205,16 @@ class PredictThresholds:
 
     def __post_init__(self) -> None:
         for item in fields(self):
-            name, value = item.name, getattr(self, item.name)
+            name = item.name
+            value = getattr(self, name)
             if isinstance(item.default, tuple):
                 expected = f"a list of at most {MAX_ZOOMS} numbers from 0.01 to 100"
                 is_valid = isinstance(value, (list, tuple)) and len(value) <= MAX_ZOOMS
                 if is_valid := is_valid and all(_is_within(each, 0.01, 100) for each in value):
                     object.__setattr__(self, name, tuple(value))
             elif isinstance(item.default, bool):
-                expected, is_valid = "true or false", isinstance(value, bool)
+                expected = "true or false"
+                is_valid = isinstance(value, bool)
             else:
                 is_whole = isinstance(item.default, int)
                 least, most = RANGES.get(name, (1, MAX_FRAMES) if is_whole else (0, 1000))
@@ -207,7 +228,7 @@ class PredictThresholds:
 
     @classmethod
     def from_mapping(cls, values: Mapping[str, Any] | None) -> PredictThresholds:
-        """Return the defaults with these values in their place.
+        """Return the default thresholds, overridden by ``values``.
 
         Raises:
             ValueError: a name is unknown, or a value is invalid.
@@ -227,7 +248,7 @@ class PredictThresholds:
 
 
 def spell_out_thresholds(values: Any) -> Any:
-    """Return a pipeline's argument with all defaults added; building it checks the values."""
+    """Return ``predict_thresholds`` with all defaults filled in, without validating the values."""
     if values is not None and not isinstance(values, Mapping):
         return values
     return {**asdict(DEFAULT_THRESHOLDS), **(values or {})}
