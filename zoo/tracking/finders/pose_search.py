@@ -110,12 +110,9 @@ class PoseSearch(ABC):
 
     Attributes:
         min_confidence: what a pose needs where there is reason to expect one.
-        max_misfit: in sides of a box; one that is further from where its pose calls for it is
-            placed again.
     """
 
     min_confidence: float
-    max_misfit: float = MAX_MISFIT
 
     def find(
         self, image: Array, look: Look, count: int | None = None, near: CropBox | None = None
@@ -172,7 +169,7 @@ class PoseSearch(ABC):
         while len(seen) < MAX_LOOKS and seen[-1].confidence >= promising:
             (center, side), fitting = seen[-1].box, self._fit_box(seen[-1])
             misfit = np.abs(fitting.center - center).max() + abs(fitting.side - side) / 2
-            if misfit <= self.max_misfit * side:
+            if misfit <= MAX_MISFIT * side:
                 break
             seen.append(PoseDetection(fitting, look(fitting)))
         # Of clear poses, the last has the best box.
@@ -212,7 +209,6 @@ class PersonSearch(PoseSearch):
 
     detector: InstanceDetector | None
     min_confidence: float = MIN_PERSON_CONFIDENCE
-    max_misfit: float = 2 * MAX_MISFIT  # raised arms change the box, but not the joints found
 
     def _propose(
         self, image: Array, found: Sequence[PoseDetection], count: int
