@@ -69,10 +69,9 @@ class PoseDetection(NamedTuple):
 
     @property
     def extent(self) -> tuple[Array, Array]:
-        """The corners (2,) of the box around its better points."""
-        xy, scores = self.peaks[:, 0, :2], self.peaks[:, 0, 2]
-        shown = xy[scores >= min(MIN_POINT_SCORE, scores.max())]
-        return shown.min(axis=0), shown.max(axis=0)
+        """The corners (2,) of the box around its points."""
+        xy = self.peaks[:, 0, :2]
+        return xy.min(axis=0), xy.max(axis=0)
 
 
 class Proposal(NamedTuple):
