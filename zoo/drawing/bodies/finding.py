@@ -55,7 +55,7 @@ class PersonFinder:
         self._search = PersonSearch(detector=detector and with_defaults(detector, InstanceDetector))
 
     def find(self, picture: Tensor) -> Landmarks | None:
-        """Return the pose of the most prominent person; None if there is nobody."""
+        """Return the pose of the largest person; None if there is nobody."""
         half, seen = get_half_size(picture), list[tuple[CropBox, Landmarks]]()
 
         def look(square: CropBox) -> Array:

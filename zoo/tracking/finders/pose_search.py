@@ -73,6 +73,12 @@ class PoseDetection(NamedTuple):
         xy = self.peaks[:, 0, :2]
         return xy.min(axis=0), xy.max(axis=0)
 
+    @property
+    def diagonal(self) -> float:
+        """The length of the diagonal of `extent`."""
+        low, high = self.extent
+        return float(np.linalg.norm(high - low))
+
 
 class Proposal(NamedTuple):
     """A box to look at, and the confidence that its pose needs.
@@ -116,7 +122,7 @@ class PoseSearch(ABC):
     def find(
         self, image: Array, look: Look, count: int | None = None, near: CropBox | None = None
     ) -> list[PoseDetection]:
-        """Return the subjects of a picture (H, W, 3) uint8 RGB, the most prominent first.
+        """Return the subjects of a picture (H, W, 3) uint8 RGB, the largest first.
 
         Args:
             look: runs the network on a box of this picture.
@@ -143,7 +149,7 @@ class PoseSearch(ABC):
                     doubtful.append(detection)
                 else:
                     num_misses += 1
-        found.sort(key=lambda each: -_measure_prominence(each, size))
+        found.sort(key=lambda each: -each.diagonal)
         if found:  # a subject that is clear is a reason to expect others
             for detection in doubtful:
                 _add_or_improve(found, detection)
@@ -302,10 +308,3 @@ def _add_or_improve(found: list[PoseDetection], new: PoseDetection) -> None:
             found[index] = max(known, new, key=lambda each: each.full_confidence)
             return
     found.append(new)
-
-
-def _measure_prominence(detection: PoseDetection, size: Array) -> float:
-    """Return a number that is high for a subject that is clear, large and in the middle."""
-    low, high = detection.extent
-    off_centre = np.linalg.norm((low + high + 1) / size - 1)
-    return float(detection.full_confidence**2 * np.linalg.norm(high - low) / (1 + off_centre))
