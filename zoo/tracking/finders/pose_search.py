@@ -62,12 +62,6 @@ class PoseDetection(NamedTuple):
         return float(pose_confidence(self.peaks[:, 0, 2]))
 
     @property
-    def full_confidence(self) -> float:
-        """The mean of the better half of all scores; unlike `confidence`, it counts absent ones."""
-        scores = np.sort(self.peaks[:, 0, 2])
-        return float(scores[len(scores) // 2 :].mean())
-
-    @property
     def extent(self) -> tuple[Array, Array]:
         """The corners (2,) of the box around its points."""
         xy = self.peaks[:, 0, :2]
@@ -178,9 +172,7 @@ class PoseSearch(ABC):
                 break
             seen.append(PoseDetection(fitting, look(fitting)))
         # Of clear poses, the last has the best box.
-        return max(
-            reversed(seen), key=lambda each: min(each.full_confidence, SUFFICIENT_CONFIDENCE)
-        )
+        return max(reversed(seen), key=lambda each: min(each.confidence, SUFFICIENT_CONFIDENCE))
 
     def _widen(
         self, look: Look, seen: PoseDetection, proposal: Proposal, size: Array
@@ -221,7 +213,7 @@ class PersonSearch(PoseSearch):
         size = np.array(image.shape[1::-1])
         length = float(size.max())
         yield self._detect(image, LARGE_SHARE * length)
-        if not any(each.full_confidence >= SUFFICIENT_CONFIDENCE for each in found):
+        if not any(each.confidence >= SUFFICIENT_CONFIDENCE for each in found):
             # The detector misses a person who is very near, and misplaces one who is upside down.
             yield [Proposal(CropBox((size - 1) / 2, length), MIN_UNAIDED_CONFIDENCE, True)]
         for side in (share * length for share in SMALL_SHARES):
@@ -305,6 +297,6 @@ def _add_or_improve(found: list[PoseDetection], new: PoseDetection) -> None:
         is_shown = np.minimum(known.peaks[:, 0, 2], new.peaks[:, 0, 2]) >= MIN_POINT_SCORE
         limit = SAME_POSE_DISTANCE * min(known.box.side, new.box.side)
         if is_shown.any() and np.median(distances[is_shown]) < limit:
-            found[index] = max(known, new, key=lambda each: each.full_confidence)
+            found[index] = max(known, new, key=lambda each: each.confidence)
             return
     found.append(new)
