@@ -138,7 +138,7 @@ class PoseSearch(ABC):
                     continue
                 detection = self._look_closely(look, proposal)
                 if detection.confidence >= proposal.min_confidence:
-                    _add_or_improve(found, self._widen(look, detection, proposal, size))
+                    _add_if_new(found, self._widen(look, detection, proposal, size))
                 elif detection.confidence >= self.min_confidence:
                     doubtful.append(detection)
                 else:
@@ -146,7 +146,7 @@ class PoseSearch(ABC):
         found.sort(key=lambda each: -each.diagonal)
         if found:  # a subject that is clear is a reason to expect others
             for detection in doubtful:
-                _add_or_improve(found, detection)
+                _add_if_new(found, detection)
         return found[:count]
 
     @abstractmethod
@@ -289,14 +289,16 @@ def _lies_on(box: CropBox, known: PoseDetection) -> bool:
     return int((distances < NEAR_POINT_DISTANCE).sum()) >= 2
 
 
-def _add_or_improve(found: list[PoseDetection], new: PoseDetection) -> None:
-    """Add a subject to those found; of two detections of the same one, keep the clearer."""
-    for index, known in enumerate(found):
-        distances = np.linalg.norm(known.peaks[:, 0, :2] - new.peaks[:, 0, :2], axis=-1)
-        # Where the network sees no joint, it puts one anywhere.
-        is_shown = np.minimum(known.peaks[:, 0, 2], new.peaks[:, 0, 2]) >= MIN_POINT_SCORE
-        limit = SAME_POSE_DISTANCE * min(known.box.side, new.box.side)
-        if is_shown.any() and np.median(distances[is_shown]) < limit:
-            found[index] = max(known, new, key=lambda each: each.confidence)
-            return
-    found.append(new)
+def _is_duplicate(new: PoseDetection, known: PoseDetection) -> bool:
+    """Return whether two detections show the same subject."""
+    distances = np.linalg.norm(known.peaks[:, 0, :2] - new.peaks[:, 0, :2], axis=-1)
+    # The network puts an invisible joint anywhere.
+    is_visible = np.minimum(known.peaks[:, 0, 2], new.peaks[:, 0, 2]) >= MIN_POINT_SCORE
+    limit = SAME_POSE_DISTANCE * min(known.box.side, new.box.side)
+    return bool(is_visible.any() and np.median(distances[is_visible]) < limit)
+
+
+def _add_if_new(found: list[PoseDetection], new: PoseDetection) -> None:
+    """Append a detection to ``found``, unless it duplicates one of them."""
+    if not any(_is_duplicate(new, known) for known in found):
+        found.append(new)
