@@ -213,8 +213,7 @@ class PersonSearch(PoseSearch):
         size = np.array(image.shape[1::-1])
         length = float(size.max())
         yield self._detect(image, LARGE_SHARE * length)
-        if not any(each.confidence >= SUFFICIENT_CONFIDENCE for each in found):
-            # The detector misses a person who is very near, and misplaces one who is upside down.
+        if not found:  # the detector misses a person who is very near the camera
             yield [Proposal(CropBox((size - 1) / 2, length), MIN_UNAIDED_CONFIDENCE, True)]
         for side in (share * length for share in SMALL_SHARES):
             # The companions of a small person are small too, and show better at their own size.
