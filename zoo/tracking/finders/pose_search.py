@@ -1,9 +1,9 @@
-"""Locate the subjects of one picture by the poses that a network finds in boxes of it.
+"""Locate the subjects of one picture: propose crop boxes, and verify each by its pose confidence.
 
-A detector alone also answers to furniture, and a network finds some pose in any crop. So boxes
-are proposed, and one counts only if its pose is clear. Predicting, drawing and judging share this
-search, and thus agree on who is there and who comes first. Coordinates are in pixels, with the
-centre of the first pixel at 0.
+A detector alone also fires on furniture, and a pose network returns some pose for any crop, so a
+subject needs both a proposal and a confident pose. Prediction, drawing and evaluation share this
+search, and thus agree on the subjects and their order. Coordinates are in pixels, with the centre
+of the first pixel at 0.
 """
 
 import math
@@ -18,68 +18,72 @@ from components.ops.confidence import ABSENT_SCORE, MIN_SHOWN_SHARE
 from registry.protocols import InstanceDetector
 from registry.type_aliases import Array
 
-MAX_LOOKS = 3  # at one subject
-MAX_MISFIT = 0.12
-SUFFICIENT_CONFIDENCE = 0.8  # no other box would show the subject much better
-MAX_CONFIDENCE_GAIN = 0.1  # by a better box; a pose that lacks more does not lead to a subject
-MAX_MISSES = 3  # boxes of one round that show nobody
-MIN_SIDE = 16  # pixels
-MIN_POINT_SCORE = 0.15  # of a point that a box must hold
-MIN_MARGIN, WIDENING = 0.1, 0.25  # in sides: between a pose and its box, and what is else added
-SAME_POSE_DISTANCE = 0.1  # the median distance between the points of two poses, in sides
-NEAR_POINT_DISTANCE = 0.15  # in sides; a box whose centre is so near two points is on that body
+# Distances and margins are fractions of the crop size, unless a unit is given.
+MAX_LOOKS = 3  # passes of the pose network for one proposal, including re-crops
+MAX_MISFIT = 0.12  # between a crop and the box fitted to its pose; a larger one causes a re-crop
+SUFFICIENT_CONFIDENCE = 0.8  # of the re-crops that reach it, the last is kept
+MAX_CONFIDENCE_GAIN = 0.1  # expected of a re-crop; a pose that needs more is given up
+MAX_MISSES = 3  # rejected proposals that end a round
+MIN_SIDE = 16  # of a crop, in pixels
+MIN_POINT_SCORE = 0.15  # of a visible keypoint
+MIN_MARGIN = 0.1  # between a pose and the border of its crop; with less, it may be truncated
+WIDENING = 0.25  # enlargement of a crop that may truncate its pose
+SAME_POSE_DISTANCE = 0.1  # median keypoint distance below which two poses are duplicates
+NEAR_POINT_DISTANCE = 0.15  # a box centred this near two keypoints of a pose lies on that subject
+MAX_SLIDE = 0.4  # maximum stride of the sliding window along an oblong picture
 
-# Minimum pose confidence in a box of a confident detection, and in any other box. Empty rooms
-# reach 0.3, and horses or birds up to about 0.7.
-MIN_PERSON_CONFIDENCE, MIN_UNAIDED_CONFIDENCE = 0.6, 0.7
-FILLED_SHARE = 0.74  # of a crop's side by a person's joints, as in training
-# The sides of the boxes that the detector looks for, as shares of the picture's longer side. It
-# covers about a factor of two around each, and the smallest takes 36 times as long as the first.
-LARGE_SHARE, SMALL_SHARES = 0.6, (0.25, 0.1)
-MIN_SOUGHT_SIDE = 48  # pixels; a smaller person has no clear joints
-MIN_DETECTION_SCORE, SURE_DETECTION_SCORE = 0.12, 0.35
-COMPANION_SCORE_RATIO = 0.5  # to the best score, from which a box is always worth a look
-
-MAX_SLIDE = 0.4  # between two boxes along an oblong picture, in their side
+# Empty rooms reach a pose confidence of 0.3, and horses or birds up to about 0.7.
+MIN_PERSON_CONFIDENCE = 0.6  # in the box of a confident detection
+MIN_UNAIDED_CONFIDENCE = 0.7  # in any other box
+FILLED_SHARE = 0.74  # fraction of the crop size that a person's joints span in training
+# Box sizes at which the detector runs, as fractions of the picture's longer side. Each covers about
+# a factor of two, and the smallest takes 36 times as long as the largest.
+LARGE_SHARE = 0.6
+SMALL_SHARES = (0.25, 0.1)
+MIN_SOUGHT_SIDE = 48  # box size in pixels below which joints cannot be resolved
+MIN_DETECTION_SCORE = 0.12  # of a proposal
+SURE_DETECTION_SCORE = 0.35  # of a confident detection
+COMPANION_SCORE_RATIO = 0.5  # a proposal with this fraction of the best score is never faint
 
 
 class CropBox(NamedTuple):
-    """The place of a crop: its centre (2,) and its side."""
+    """A square crop: its centre (2,) and its side, in pixels."""
 
     center: Array
     side: float
 
 
 class PoseDetection(NamedTuple):
-    """A box, and the peaks (K, P, 3) of its keypoints: x, y and score, the best peak first."""
+    """A crop box and the heatmap peaks (K, P, 3) found in it: x, y and score, best peak first."""
 
     box: CropBox
     peaks: Array
 
     @property
     def confidence(self) -> float:
-        """How clearly it shows a subject, from 0 to 1; see `pose_confidence`."""
+        """The confidence of the pose, from 0 to 1; see `pose_confidence`."""
         return float(pose_confidence(self.peaks[:, 0, 2]))
 
     @property
     def extent(self) -> tuple[Array, Array]:
-        """The corners (2,) of the box around its points."""
+        """The top left and bottom right corners (2,) of the keypoints' bounding box."""
         xy = self.peaks[:, 0, :2]
         return xy.min(axis=0), xy.max(axis=0)
 
     @property
     def diagonal(self) -> float:
-        """The length of the diagonal of `extent`."""
+        """The diagonal of the keypoints' bounding box, in pixels."""
         low, high = self.extent
         return float(np.linalg.norm(high - low))
 
 
 class Proposal(NamedTuple):
-    """A box to look at, and the confidence that its pose needs.
+    """A candidate crop box, and the pose confidence that is needed to accept it.
 
     Attributes:
-        is_guess: whether no detector has placed it, so that it must be fitted to its pose.
-        is_faint: whether it is worth a look only while subjects are missing.
+        is_guess: whether the box does not come from a detector, and so is refined by re-cropping.
+        is_faint: whether its detection score is so low that it is tried only if subjects are
+            missing.
     """
 
     box: CropBox
@@ -88,14 +92,14 @@ class Proposal(NamedTuple):
     is_faint: bool = False
 
 
-Look = Callable[[CropBox], Array]  # gives the peaks of a `PoseDetection`
+Look = Callable[[CropBox], Array]  # runs the pose network on a crop; returns peaks (K, P, 3)
 
 
 def pose_confidence(scores: Array) -> Array:
-    """Return the mean of the better half of keypoint scores (..., K); the rest may be hidden.
+    """Return the mean of the top half of keypoint scores (..., K), which tolerates occlusion.
 
-    Keypoints of which there is no trace do not count, so that a person can end at the chest. But
-    the mean is always over `MIN_SHOWN_SHARE` of them at least.
+    Keypoints with a score below `ABSENT_SCORE` are left out first, so that a person may be
+    truncated at the chest. The mean always covers at least `MIN_SHOWN_SHARE` of all keypoints.
     """
     num_shown = (scores >= ABSENT_SCORE).sum(axis=-1, keepdims=True)
     count = np.maximum(num_shown / 2, MIN_SHOWN_SHARE * scores.shape[-1])
@@ -105,10 +109,11 @@ def pose_confidence(scores: Array) -> Array:
 
 @dataclass(frozen=True, kw_only=True)
 class PoseSearch(ABC):
-    """Looks at proposed boxes, fits each to its pose, and keeps those that show a subject.
+    """Estimates a pose in each proposed crop, and keeps the confident ones without duplicates.
 
     Attributes:
-        min_confidence: what a pose needs where there is reason to expect one.
+        min_confidence: the minimum pose confidence. A proposal may require more, unless another
+            subject has been found in the picture.
     """
 
     min_confidence: float
@@ -119,16 +124,18 @@ class PoseSearch(ABC):
         """Return the subjects of a picture (H, W, 3) uint8 RGB, the largest first.
 
         Args:
-            look: runs the network on a box of this picture.
-            count: how many subjects are expected, and kept; None keeps all that turn up.
-            near: where a single subject was a moment ago. If it still is, nothing else is tried.
+            look: runs the pose network on a crop of this picture.
+            count: the expected and maximum number of subjects; None keeps all that are found.
+            near: the box of a single subject in the previous frame. If it gives a confident pose,
+                no other proposal is tried.
         """
         size = np.array(image.shape[1::-1])
         if near is not None:
-            again = self._look_closely(look, Proposal(near, self.min_confidence, True))
+            again = self._refine(look, Proposal(near, self.min_confidence, True))
             if again.confidence >= self.min_confidence:
                 return [again]
-        found, doubtful = list[PoseDetection](), list[PoseDetection]()
+        found = list[PoseDetection]()
+        doubtful = list[PoseDetection]()
         for proposals in self._propose(image, found, count or 1):
             num_misses = 0
             for proposal in proposals:
@@ -136,7 +143,7 @@ class PoseSearch(ABC):
                     break
                 if not proposal.is_guess and any(_lies_on(proposal.box, e) for e in found):
                     continue
-                detection = self._look_closely(look, proposal)
+                detection = self._refine(look, proposal)
                 if detection.confidence >= proposal.min_confidence:
                     _add_if_new(found, self._widen(look, detection, proposal, size))
                 elif detection.confidence >= self.min_confidence:
@@ -144,7 +151,7 @@ class PoseSearch(ABC):
                 else:
                     num_misses += 1
         found.sort(key=lambda each: -each.diagonal)
-        if found:  # a subject that is clear is a reason to expect others
+        if found:  # one confident subject makes others in the same picture likelier
             for detection in doubtful:
                 _add_if_new(found, detection)
         return found[:count]
@@ -153,35 +160,39 @@ class PoseSearch(ABC):
     def _propose(
         self, image: Array, found: Sequence[PoseDetection], count: int
     ) -> Iterator[Sequence[Proposal]]:
-        """Yield rounds of boxes, the likeliest first, while the growing ``found`` needs them."""
+        """Yield rounds of proposals, each best first. The caller extends ``found`` between them."""
 
     @abstractmethod
     def _fit_box(self, detection: PoseDetection) -> CropBox:
-        """Return the box in which the network would have learned this pose."""
+        """Return the box that frames a pose as the training crops did."""
 
-    def _look_closely(self, look: Look, proposal: Proposal) -> PoseDetection:
-        """Return the best of a few looks, each of which is fitted to the pose of the one before."""
+    def _refine(self, look: Look, proposal: Proposal) -> PoseDetection:
+        """Re-crop around the predicted pose, and return the most confident result."""
         seen = [PoseDetection(proposal.box, look(proposal.box))]
-        if not proposal.is_guess:  # the detector places a box better than an unclear pose does
+        if not proposal.is_guess:  # a detector's box is better than one fitted to an uncertain pose
             return seen[0]
         promising = proposal.min_confidence - MAX_CONFIDENCE_GAIN
         while len(seen) < MAX_LOOKS and seen[-1].confidence >= promising:
-            (center, side), fitting = seen[-1].box, self._fit_box(seen[-1])
+            center, side = seen[-1].box
+            fitting = self._fit_box(seen[-1])
             misfit = np.abs(fitting.center - center).max() + abs(fitting.side - side) / 2
             if misfit <= MAX_MISFIT * side:
                 break
             seen.append(PoseDetection(fitting, look(fitting)))
-        # Of clear poses, the last has the best box.
+        # Among sufficiently confident poses, the last has the best fitting crop.
         return max(reversed(seen), key=lambda each: min(each.confidence, SUFFICIENT_CONFIDENCE))
 
     def _widen(
         self, look: Look, seen: PoseDetection, proposal: Proposal, size: Array
     ) -> PoseDetection:
-        """Look beyond a detector's box, if that may have cut off points of a clear pose."""
-        (center, side), (low, high) = seen.box, seen.extent
+        """Try a larger crop if a detector's box may truncate the pose; return the better result."""
+        center, side = seen.box
+        low, high = seen.extent
         if proposal.is_guess or seen.peaks[:, 0, 2].min() >= MIN_POINT_SCORE:
             return seen
-        start, stop, margin = center - side / 2, center + side / 2, MIN_MARGIN * side
+        start = center - side / 2
+        stop = center + side / 2
+        margin = MIN_MARGIN * side
         cuts_start = (start > 0) & (low < start + margin)
         cuts_stop = (stop < size - 1) & (high > stop - margin)
         if not (cuts_start | cuts_stop).any():
@@ -195,10 +206,10 @@ class PoseSearch(ABC):
 
 @dataclass(frozen=True, kw_only=True)
 class PersonSearch(PoseSearch):
-    """Finds people of any size with a detector, and a network whose scores are calibrated.
+    """Finds people with a multi-scale detector, and a pose network with calibrated scores.
 
-    Small people take longest, so they are sought only if no large one is found. Those below about
-    a thirtieth of the picture's longer side are missed.
+    The fine scales take longest, so they are searched only while people are missing, or all those
+    found are small. People below about a thirtieth of the picture's longer side are missed.
 
     Attributes:
         detector: proposes the boxes. Without one, only the whole picture is tried.
@@ -216,14 +227,14 @@ class PersonSearch(PoseSearch):
         if not found:  # the detector misses a person who is very near the camera
             yield [Proposal(CropBox((size - 1) / 2, length), MIN_UNAIDED_CONFIDENCE, True)]
         for side in (share * length for share in SMALL_SHARES):
-            # The companions of a small person are small too, and show better at their own size.
+            # People near a small person tend to be small too, and need the finer scale.
             is_done = len(found) >= count and max(each.box.side for each in found) > 1.5 * side
             if is_done or side < MIN_SOUGHT_SIDE:
                 return
             yield self._detect(image, side)
 
     def _detect(self, image: Array, side: float) -> list[Proposal]:
-        """Return the detector's boxes of about a side, the best first."""
+        """Return the detector's proposals for boxes of about ``side`` pixels, the best first."""
         if self.detector is None:
             return []
         usual = self.detector.crop_sides[1] if self.detector.crop_sides else max(image.shape)
@@ -232,7 +243,7 @@ class PersonSearch(PoseSearch):
         confidences = np.where(
             found.scores < SURE_DETECTION_SCORE, MIN_UNAIDED_CONFIDENCE, self.min_confidence
         )
-        # People who stand close together all get low scores.
+        # People in a dense group all get low scores, so the limit is relative to the best one.
         least = min(
             SURE_DETECTION_SCORE, COMPANION_SCORE_RATIO * float(found.scores.max(initial=0))
         )
@@ -246,13 +257,13 @@ class PersonSearch(PoseSearch):
 
 @dataclass(frozen=True, kw_only=True)
 class UsualPoseSearch(PoseSearch):
-    """Finds one subject without a detector, by moving a box until its points lie as usual.
+    """Finds one subject without a detector, by aligning a sliding window with the mean pose.
 
     The subject must be about as large as the picture's shorter side.
 
     Attributes:
-        usual_xy: (K, 2), the mean place of each keypoint in the training crops, in [-1, 1].
-        weights: (K,), the inverse variance of that place, so that a head counts more than a hand.
+        usual_xy: (K, 2), the mean position of each keypoint in the training crops, in [-1, 1].
+        weights: (K,), the inverse variance of each position, so that a head outweighs a hand.
     """
 
     usual_xy: Array
@@ -272,8 +283,9 @@ class UsualPoseSearch(PoseSearch):
             yield [Proposal(CropBox(center, side), self.min_confidence, True)]
 
     def _fit_box(self, detection: PoseDetection) -> CropBox:
-        """Return the shift and scale from the usual places to the points, by least boxes."""
-        xy, weights = detection.peaks[:, 0, :2], self.weights * detection.peaks[:, 0, 2]
+        """Return the box whose shift and scale fit the mean pose, by weighted least squares."""
+        xy = detection.peaks[:, 0, :2]
+        weights = self.weights * detection.peaks[:, 0, 2]
         middle, usual_middle = (np.average(each, 0, weights) for each in (xy, self.usual_xy))
         usual = self.usual_xy - usual_middle
         scale = np.sum(weights @ (usual * (xy - middle))) / np.sum(weights @ usual**2)
@@ -282,7 +294,7 @@ class UsualPoseSearch(PoseSearch):
 
 
 def _lies_on(box: CropBox, known: PoseDetection) -> bool:
-    """Return whether a box is around a subject that is known, or around a part of it."""
+    """Return whether a box is centred on a detected subject, or on a part of it."""
     xy = known.peaks[known.peaks[:, 0, 2] >= MIN_POINT_SCORE, 0, :2]
     distances = np.linalg.norm(xy - box.center, axis=1) / known.box.side
     return int((distances < NEAR_POINT_DISTANCE).sum()) >= 2

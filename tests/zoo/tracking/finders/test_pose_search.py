@@ -74,3 +74,17 @@ def test_a_doubtful_pose_is_not_the_main_subject_even_in_the_middle():
 def test_faint_squares_beside_a_sure_one_cost_no_look_unless_somebody_is_missing():
     assert search([0.8, 0.2, 0.2], [0.9, 0.9, 0.9]) == ([100], 1)
     assert sorted(search([0.8, 0.2, 0.2], [0.9, 0.9, 0.9], count=3)[0]) == [100, 300, 500]
+
+
+def test_the_largest_person_comes_first_and_is_found_once():
+    # The first two boxes differ, but the network finds the same small person in both.
+    centers = np.array([[300.0, 100.0], [360.0, 100.0], [100.0, 100.0]])
+    detections = Detections(centers, np.full(3, 190.0), np.array([0.9, 0.8, 0.7]))
+    detector = SimpleNamespace(crop_sides=None, find_instances=lambda *_: [detections])
+
+    def look(box):
+        xy = SHAPE + centers[2] if box.center[0] == 100 else SHAPE / 2 + centers[0]
+        return np.column_stack([xy, np.full(15, 0.9)])[:, None]
+
+    found = PersonSearch(detector=detector).find(PICTURE, look)
+    assert [each.box.center[0] for each in found] == [100, 300]
