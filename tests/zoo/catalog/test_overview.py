@@ -80,7 +80,7 @@ def test_list_and_the_configs_page_have_the_configs_that_the_guides_name(capsys)
     shipped = {file.stem for file in (ROOT / "configs").glob("*.py")}
 
     def configs_in(text):
-        return set(re.findall(r"(?<![\w/-])[a-z]\w+", text)) & shipped
+        return set(re.findall(r"(?<![\w/.-])[a-z]\w+", text)) & shipped
 
     listed = configs_in(printed(capsys, "list").split("\n\n")[1])
     assert 0 < len(listed) <= 12
