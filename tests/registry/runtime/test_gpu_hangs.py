@@ -52,17 +52,18 @@ class HungGpu(Hook):
         if self.what == "hook" and runner.rank == 0:  # as when it prints the losses
             hang()
 """
-IN_ITERATION = r"process 0 has been at iteration 1, waiting for its GPU, for 1 s \(train.timeout\)"
+IN_ITERATION = r"has been at iteration 1, waiting for its GPU, for 1 s \(train.timeout\)"
 
 
 @pytest.mark.promise("A distributed run does not hang")
 @pytest.mark.parametrize(
     ("what", "expected"),
     [
-        ("broadcast", "process 0 has waited 1 s for its GPU before training"),
-        ("read", IN_ITERATION),
-        ("hook", IN_ITERATION),
-        ("gather", IN_ITERATION),
+        # Where both processes hang, the one that notices first ends the run.
+        ("broadcast", "process [01] has waited 1 s for its GPU before training"),
+        ("read", f"process [01] {IN_ITERATION}"),
+        ("hook", f"process 0 {IN_ITERATION}"),
+        ("gather", f"process [01] {IN_ITERATION}"),
     ],
     ids=["broadcast", "read", "hook", "gather"],
 )
