@@ -13,7 +13,8 @@ from urllib.request import url2pathname
 
 import pytest
 
-from zoo.cli.web_server import create_server, run_server
+from tests.support.paths import ROOT
+from zoo.cli.web_server import INCLUDE, create_server, run_server
 
 
 @pytest.fixture
@@ -93,3 +94,13 @@ def test_a_browser_that_python_waits_for_gets_the_page(page, tmp_path, monkeypat
     monkeypatch.setattr("webbrowser.open", browse_and_stop)
     run_server(server, browser=True)
     assert capfd.readouterr().out.strip() == "<title>Mine</title>"
+
+
+def test_every_file_that_a_page_includes_exists():
+    included = [
+        page.parent / name.decode()
+        for page in (ROOT / "zoo").rglob("*.html")
+        for name in INCLUDE.findall(page.read_bytes())
+    ]
+    assert len(included) > 5
+    assert [file for file in included if not file.is_file()] == []
