@@ -18,7 +18,7 @@ import registry, zoo
 
 report = {"origin": zoo.__file__}
 for name in sys.argv[1:]:
-    options = {"train.iterations": 2, "train.batch_size": 2}
+    options = {"train.iterations": 2, "train.batch_size": 2, "train.measure_images": False}
     options |= {"evaluate.fit_items": 16, "evaluate.batch_size": 8}
     cfg = registry.load_config(name)
     test = "data.test.frame_dataset" if "frame_dataset" in cfg["data"]["test"] else "data.test"

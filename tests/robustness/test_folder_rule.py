@@ -33,7 +33,7 @@ from tests.support.tiny.colour_animals import draw, make_model, truth
 from zoo.cli import main
 from zoo.cli.app import COMMAND_NAMES, _module
 from zoo.cli.parser import Parser
-from zoo.tracking.inference import predict
+from zoo.tracking.results.output_folder import OutputFolder
 from zoo.tracking.results.result_files import ResultFiles
 
 OK, REFUSED, PARTIAL = 0, 2, 7
@@ -369,7 +369,7 @@ def test_an_input_is_never_replaced(words, run):
 def test_annotate_and_predict_take_turns(run):
     assert run(WRITERS["predict, several animals"].words)[0] == OK
     results, before = ResultFiles("out/clip_landmarks.csv"), read_out()
-    with predict.OutputFolder(Path("out"), ()).claim("clip"):
+    with OutputFolder(Path("out"), ()).claim("clip"):
         with pytest.raises(ConfigError, match="another command is writing"):
             results.swap(0, 1, 2)
         assert read_out().items() >= before.items()

@@ -22,7 +22,7 @@ from registry.raw import About, RawClip
 from tests.support.tiny.tracks import make_tracks
 from tests.support.zoo_packages import loadable_package
 from zoo.cli import main
-from zoo.tracking.inference import predict as predict_module
+from zoo.tracking.inference import predict_files
 from zoo.tracking.inference.chain.pose import PoseEstimator
 from zoo.tracking.inference.crops.prepared import assign_individuals
 from zoo.tracking.inference.predict_files import predict_to_files
@@ -320,10 +320,10 @@ def test_bfloat16_is_used_where_it_is_fast_and_hardly_moves_points(tmp_path, mon
         )
 
     exact = points("exact")
-    monkeypatch.setattr(predict_module, "fast_bfloat16", lambda device, backward: False)
+    monkeypatch.setattr(predict_files, "fast_bfloat16", lambda device, backward: False)
     np.testing.assert_array_equal(points("emulated", amp=True), exact)
     assert "--amp is ignored" in capsys.readouterr().err
-    monkeypatch.setattr(predict_module, "fast_bfloat16", lambda device, backward: True)
+    monkeypatch.setattr(predict_files, "fast_bfloat16", lambda device, backward: True)
     assert 0 < np.abs(points("fast", amp=True) - exact).mean() < 0.1
 
 

@@ -15,7 +15,7 @@ from registry.errors import ConfigError
 from tests.support.tiny.colour_animals import draw
 from tests.support.tiny.colour_animals import make_model as make_plain_model
 from zoo.tracking.annotate.frame_selection import select_frames
-from zoo.tracking.inference import predict as predict_module
+from zoo.tracking.inference import predict_files
 from zoo.tracking.inference.chain import zoom as zoom_module
 from zoo.tracking.inference.chain.estimates import Estimates
 from zoo.tracking.inference.chain.locators import TopDown
@@ -182,7 +182,7 @@ def test_a_swap_by_proofreading_anchors_the_tracks_of_another_model(
 
     def predict():
         options = {"video": False, "num_individuals": 2}
-        [result] = predict_module.predict_to_files("colours", [clip], tmp_path, **options)
+        [result] = predict_files.predict_to_files("colours", [clip], tmp_path, **options)
         return ResultFiles(result.table)
 
     files = predict()

@@ -12,7 +12,7 @@ from components.data.media.recording import Recording
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from tests.support.tiny.colour_animals import draw, make_model
-from zoo.tracking.inference import predict as predict_module
+from zoo.tracking.inference import predict_files
 from zoo.tracking.inference.predictor import Predictor
 from zoo.tracking.parts.detectors.centernet import CenterNet
 
@@ -40,7 +40,7 @@ def clip(tmp_path_factory):
 def predict_to_files(clip, tmp_path, monkeypatch):
     monkeypatch.setattr("zoo.models.load.load", lambda *_, **__: make_model(single=True))
     return lambda **options: next(
-        predict_module.predict_to_files("colours", [clip], tmp_path / "out", **options)
+        predict_files.predict_to_files("colours", [clip], tmp_path / "out", **options)
     )
 
 
