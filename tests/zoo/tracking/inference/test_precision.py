@@ -1,7 +1,6 @@
 """The precision of `predict`, and what its results say of it."""
 
 import json
-from importlib import import_module
 
 import numpy as np
 import pytest
@@ -19,6 +18,7 @@ from registry.runtime.int8 import has_int8_kernels
 from registry.runtime.precision import choose_precision, describe_precisions
 from tests.support.tiny.rodent_model import load_without_detector
 from zoo.cli import main
+from zoo.tracking.inference import predict_files
 from zoo.tracking.inference.predictor import Predictor
 
 pytestmark = [
@@ -26,7 +26,6 @@ pytestmark = [
     pytest.mark.filterwarnings("ignore:.*unlike those that the model was trained on"),
 ]
 
-predict_module = import_module("zoo.tracking.inference.predict")
 
 LENGTH = 12
 MODEL = "named-rodent-v2"
@@ -91,7 +90,7 @@ def test_results_record_their_precision_and_its_reason(model, clip, tmp_path, mo
         assert ("precision: encoder in int8" in printed.err) == record.exists()
         return record.read_text() if record.exists() else None, network["reason"]
 
-    monkeypatch.setattr(predict_module, "make_predictor", lambda *_, **__: Predictor(model))
+    monkeypatch.setattr(predict_files, "make_predictor", lambda *_, **__: Predictor(model))
     assert predict() == ("int8\n", "the fastest on this device")
     assert predict("--precision", "float32") == (None, "as requested")
     monkeypatch.setattr("registry.runtime.precision.MIN_CHECKED_FRAMES", LENGTH)
