@@ -31,6 +31,8 @@ def count_resumed(model, recording, path):
 
 
 def another(value):
+    if value is None:
+        return 0.5
     if isinstance(value, (bool, tuple)):
         return not value if isinstance(value, bool) else (*value, 3.0)
     return value + 1 if isinstance(value, int) else 0.9 * value or 0.5
