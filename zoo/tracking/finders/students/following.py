@@ -21,6 +21,7 @@ from components.data.motion.windows import (
 )
 from components.layers.acceleration import Accelerator, can_accelerate
 from components.rendering.animation import find_poses
+from registry.contract import need
 from registry.signatures import find_method
 from registry.subjects import Box
 from registry.type_aliases import Array
@@ -199,7 +200,8 @@ class Observer:
         pixels = torch.from_numpy(np.stack([expand_gray(crop) for crop in crops]))
         images = pixels.to(parameter.device).permute(0, 3, 1, 2).to(parameter.dtype) / 255
         landmarks = self._find_landmarks(images)
-        points = torch.cat((landmarks.xy, landmarks.score[..., None]), dim=-1).float().cpu().numpy()
+        scores = need(landmarks, "score")
+        points = torch.cat((landmarks.xy, scores[..., None]), dim=-1).float().cpu().numpy()
         masks = (landmarks.extra["mask"][:, 0] > 0.5).cpu().numpy()
         presences = landmarks.extra["presence"].tolist()
         rows = zip(windows, masks, points, presences)
