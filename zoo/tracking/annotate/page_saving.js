@@ -100,6 +100,7 @@ window.onstorage = event => {  // another tab has sent an edit of this one
     const isSame = event.oldValue === JSON.stringify([edit, known.get(key)]);
     if (event.key !== storageKey(key) || event.newValue || !isSame) continue;
     outbox.delete(key);
+    localStorage.removeItem(event.key);  // a retry may have kept it again before this event arrived
     setStatus("The new tab has saved your edits. Go on there, and close this one.");
   }
   describeUnsent();

@@ -161,6 +161,8 @@ def test_an_edit_that_does_not_arrive_is_sent_again(data):
         page.keyboard.press("1")
         page.keyboard.press("x")
         page.wait_for_selector("#unsaved")
+        # A retry can fail after the new tab has saved the edit, and before this tab is told so.
+        page.evaluate("const tell = onstorage; onstorage = e => { keepUnsent(); tell(e); }; null")
         page.context.new_page().goto(server.address)
         page.wait_for_selector("#status:has-text('The new tab has saved your edits')")
         assert page.evaluate("localStorage.length") == 0
