@@ -97,7 +97,7 @@ def load(path: str | Path) -> dict[str, Any]:
             f"{path} is not a checkpoint of keypoint-zoo: {problem}. Use another checkpoint."
         )
     release = state.pop(RELEASE_KEY, None)
-    if "config" in state and release != RELEASE:
+    if "config" in state:
         with suppress(RecursionError):  # loading such a config reports it
             state["config"] = json.dumps(migrate_config(json.loads(state["config"]), release))
     return state

@@ -1,5 +1,8 @@
 """The thresholds of prediction that earlier releases stored."""
 
+import json
+
+from registry.io import checkpoint
 from registry.migrations.configs import migrate_architecture, migrate_config
 from registry.migrations.thresholds import migrate_threshold_overrides
 from registry.thresholds import PredictThresholds
@@ -42,3 +45,11 @@ def test_the_recorded_overrides_of_a_package_are_migrated_in_every_spelling():
         "model.predict_thresholds.clear_zoom_score": None,
         "train.check_interval": 4,
     }
+
+
+def test_a_checkpoint_of_the_last_release_with_the_deleted_threshold_opens(tmp_path, monkeypatch):
+    model = {"type": "pipelines/ensemble", "predict_thresholds": {"check_interval": 16}}
+    monkeypatch.setattr(checkpoint, "RELEASE", "0.11.0")
+    checkpoint.save({"model": {}, "config": json.dumps({"model": model})}, tmp_path / "last.pth")
+    stored = json.loads(checkpoint.load(tmp_path / "last.pth")["config"])
+    assert stored["model"]["predict_thresholds"] == {}

@@ -87,7 +87,7 @@ class Editor:
         clips = [open_clip(each, background, f"image {n}") for n, each in enumerate(inputs)]
         if not clips:
             raise ValueError("there are no images. Give at least one.")
-        self._clips = {clip.path: clip for clip in clips}
+        self._clips = {clip.path: clip.head(MAX_EDITED_FRAMES) for clip in clips}
         fitted = chain.from_iterable(self._iter_fitted(clip.path) for clip in clips)
         self.frames, self.affines, self.origins = zip(*islice(fitted, MAX_EDITED_FRAMES))
         self.canvas = lru_cache(maxsize=8)(self._open_canvas)
@@ -99,10 +99,11 @@ class Editor:
         """Yield each frame of an input as the model sees it, with its affine and its origin."""
         preprocess = self._drawing.preprocess
         clip = self._clips[path]
+        clip.drop_unreadable()
         crops = self._drawing.needs_crops(clip) if self._crop is None else self._crop
         if crops:
             cropping = Cropping.of_model(self.model, subject=self._subject)
-            self._windows[path] = SubjectWindows(clip, cropping, MAX_EDITED_FRAMES)
+            self._windows[path] = SubjectWindows(clip, cropping)
         for position, frame in enumerate(clip):
             if crops:
                 window = self._windows[path].window(position)

@@ -1,7 +1,6 @@
 """The windows that the drawing commands place around the subject of a video or a picture."""
 
 import threading
-from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from itertools import islice, pairwise
@@ -47,13 +46,12 @@ class SubjectWindows:
     Args:
         clip: the video.
         cropping: the finder with its settings.
-        max_frames: look only at so many of the first frames.
 
     Raises:
         ValueError: the video has no subject, or several at a time.
     """
 
-    def __init__(self, clip: Recording, cropping: Cropping, max_frames: int | None = None) -> None:
+    def __init__(self, clip: Recording, cropping: Cropping) -> None:
         finder = cropping.choose_finder(clip) or finder_config(LABEL_FREE_FINDER)
         self._finder = build(dict(finder), "finder", "detectors")
         path = clip.path
@@ -62,10 +60,7 @@ class SubjectWindows:
         self._labels = selection.labels or selection.learned_labels
         self._crop_scale = cropping.scale
 
-        if clip.is_images:  # this pass drops the unreadable images
-            deque(islice(clip.iter_readable(), max_frames), maxlen=0)
-        if max_frames is not None:
-            clip = clip.head(max_frames)
+        clip.drop_unreadable()
         self._read = read = partial(iter, clip)
         with open_search(clip, selection=selection, crop_scale=self._crop_scale) as recording:
             self._found = found = find_subjects(self._finder, recording)

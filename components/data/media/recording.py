@@ -3,6 +3,7 @@
 import contextlib
 import re
 from array import array
+from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from copy import copy
 from dataclasses import replace
@@ -116,6 +117,7 @@ class Recording:
         self._indices: Array = np.arange(len(images))  # in the folder, of the images that are kept
         self._sizes: Array = np.zeros((len(images), 2), int)  # of those that a pass has read
         self._num_left_out = 0
+        self._is_checked = False  # whether `drop_unreadable` has read the images
         self._times_ms: array[float] | None = None  # of a video's frames, as far as a pass came
         self._num_frames: int | None = None  # as the last complete iteration has counted them
         # Views set these.
@@ -338,6 +340,12 @@ class Recording:
     def iter_readable(self) -> Iterator[Pixels]:
         """Yield the frames that can be read; see `iter_frames` for the others."""
         return iter(self) if self.reader is not None else self._iter_images(0)
+
+    def drop_unreadable(self) -> None:
+        """Read the images of its part once, so that iteration leaves out the unreadable ones."""
+        if self.is_images and not self._is_checked:
+            deque(self._iter_images(0), maxlen=0)
+            self._is_checked = True
 
     def iter_frames(self, clip: int = 0, start: int = 0) -> Iterator[Frame]:
         """Yield the frames of its part but for the first ``start``, with a progress bar.

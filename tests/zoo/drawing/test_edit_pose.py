@@ -2,6 +2,7 @@
 
 import io
 import json
+import shutil
 from pathlib import Path
 
 import cv2
@@ -12,6 +13,7 @@ from PIL import Image
 from components.datasets.puppets import Puppets
 from tests.support.frames import iter_frames
 from zoo.cli import main
+from zoo.drawing.edit_pose import Editor
 
 MODEL = "factorized-puppets"
 
@@ -111,3 +113,13 @@ def test_frames_that_are_not_square_keep_their_aspect_ratio(clip, tmp_path):
     for options, size in (([], (64, 96)), (["--side-by-side"], (64 + 192 + 64, 96))):
         assert main([*words, *options]) == 0
         assert Image.open(io.BytesIO(Path(gif).read_bytes())).size == size
+
+
+@pytest.mark.parametrize("limit", [10, 600])
+def test_the_editor_leaves_out_a_damaged_image(clip, tmp_path, monkeypatch, limit):
+    folder = shutil.copytree(clip, tmp_path / "clip")
+    (folder / "02.png").write_bytes(b"no image")
+    monkeypatch.setattr("zoo.drawing.edit_pose.MAX_EDITED_FRAMES", limit)
+    editor = Editor(MODEL, [folder])
+    names = [editor.find_file(number)[0].name for number in range(len(editor.frames))]
+    assert names == [f"{t:02d}.png" for t in range(min(limit, 24)) if t != 2]

@@ -121,7 +121,7 @@ class PoseSearch(ABC):
     def find(
         self, image: Array, look: Look, count: int | None = None, near: CropBox | None = None
     ) -> list[PoseDetection]:
-        """Return the subjects of a picture (H, W, 3) uint8 RGB, the largest first.
+        """Return the subjects of a picture (H, W, 3) uint8 RGB, the largest confident one first.
 
         Args:
             look: runs the pose network on a crop of this picture.

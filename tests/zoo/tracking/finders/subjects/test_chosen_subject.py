@@ -255,13 +255,13 @@ def test_an_earlier_model_leaves_the_choice_alone_and_can_be_told_a_class():
     assert preprocess.choose_finder(None, "clip:dog") == {"type": "detectors/tracked"}
 
 
-def test_the_editor_leaves_out_a_damaged_image_of_a_folder(tmp_path):
+def test_windows_leave_out_a_damaged_image_of_a_folder(tmp_path):
     clip = write_frames(tmp_path / "clip", scene(DOG, OWNER))
     files = sorted(clip.iterdir())
     files[2].write_bytes(b"no image")
     cropping = Cropping({"type": "detectors/tracked"}, None, None, 1.5, 32, 32, "cpu")
     recording = Recording(clip)
-    windows = SubjectWindows(recording, cropping, max_frames=600)
+    windows = SubjectWindows(recording, cropping)
     assert len(list(recording)) == len(files) - 1
     assert windows.window(2)[2] > 0
 
