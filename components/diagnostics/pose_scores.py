@@ -3,6 +3,7 @@
 Legend: K landmarks. Coordinates are in [-1, 1].
 """
 
+from functools import partial
 from itertools import compress
 from typing import Any, NamedTuple
 
@@ -11,7 +12,7 @@ import torch
 from torch import Tensor
 
 from components.data.motion.articulation import find_limbs
-from components.data.motion.point_tracker import Transition, link_frames
+from components.data.motion.point_tracker import Transition, link_spans
 from components.data.wrapped_frames import read_rgb
 from components.diagnostics.exchanges import Exchange, choose_span, find_exchanges
 from components.diagnostics.landmarks import Foreground, measure_landmarks
@@ -74,11 +75,9 @@ class FramePairs:
         ends = sorted({index for span in spans for index in (span[0], span[-1])})
         masks = {index: frames.subject_mask(index) for index in ends}
         self.masks = {i: m >= 0.5 for i, m in masks.items() if m is not None and m.max() >= 0.5}
-        self.transitions = {
-            (span[0], span[-1]): link_frames([read_rgb(frames, index) for index in span])
-            for span in spans
-            if len(span) > 1 and _shows_own_frames(dataset)
-        }
+        spans = [span for span in spans if len(span) > 1 and _shows_own_frames(dataset)]
+        links = link_spans(partial(read_rgb, frames), spans)
+        self.transitions = {(span[0], span[-1]): link for span, link in zip(spans, links)}
         used = ends if any(self.transitions.values()) else self.masks
         self.images = {index: frames.image(index) for index in used}
 

@@ -8,9 +8,9 @@ Legend: T keyframes, J points, G cells along a side of the grid. Coordinates are
 """
 
 import math
-from collections.abc import Sequence
-from functools import cached_property
-from itertools import pairwise
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import cached_property, lru_cache
+from itertools import pairwise, starmap
 from typing import NamedTuple
 
 import torch
@@ -68,7 +68,9 @@ class Transition(NamedTuple):
 
 def estimate_transition(images: Sequence[Array]) -> Transition:
     """Chain the optical flow of all frames (H, W, 3) uint8 from one keyframe to the next."""
-    return Transition(_chain_flow(images), _chain_flow(images[::-1]))
+    return Transition(
+        *(_chain_flow(starmap(dis_flow, pairwise(x))) for x in (images, images[::-1]))
+    )
 
 
 def link_frames(images: Sequence[Array]) -> Transition | None:
@@ -76,6 +78,28 @@ def link_frames(images: Sequence[Array]) -> Transition | None:
     if any(is_cut(*pair) for pair in pairwise(images)):
         return None
     return estimate_transition([fit_image(image, FLOW_SIZE)[0] for image in images])
+
+
+def link_spans(read: Callable[[int], Array], spans: Sequence[range]) -> Iterator[Transition | None]:
+    """Yield what `link_frames` gives for ascending spans of frames, which may overlap.
+
+    Args:
+        read: returns the frame of a number.
+        spans: of such numbers. The flow between two frames is estimated only once.
+    """
+    remember = lru_cache(4 * max(map(len, spans), default=0))  # two spans, in both directions
+    read = remember(read)
+
+    @remember
+    def estimate_flow(*numbers: int) -> Array:
+        return dis_flow(*(fit_image(read(number), FLOW_SIZE)[0] for number in numbers))
+
+    for span in spans:
+        if any(starmap(is_cut, pairwise(map(read, span)))):
+            yield None
+        else:
+            directions = (starmap(estimate_flow, pairwise(each)) for each in (span, span[::-1]))
+            yield Transition(*map(_chain_flow, directions))
 
 
 def mask_to_grid(mask: Array) -> Tensor:
@@ -162,10 +186,10 @@ def read_tracks(prob: Tensor, matches: Tensor) -> FoundPoints:
     return FoundPoints(xy, mass_around(prob, xy), (prob * matches).sum(dim=(2, 3)).clamp(0, 1))
 
 
-def _chain_flow(images: Sequence[Array]) -> Tensor:
+def _chain_flow(flows: Iterable[Array]) -> Tensor:
     grid = plane(GRID_SIZE, GRID_SIZE)[None]
-    for before, after in pairwise(images):
-        flow = torch.from_numpy(dis_flow(before, after)).movedim(-1, 0)
+    for array in flows:
+        flow = torch.from_numpy(array).movedim(-1, 0)
         grid = grid + warp(flow[None], grid, padding="border").movedim(1, -1)
     return grid[0]
 
