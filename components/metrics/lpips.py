@@ -64,7 +64,9 @@ def lpips_network(trunk: str) -> nn.Module:
     with warnings.catch_warnings(), torch.random.fork_rng(devices=[]):
         warnings.filterwarnings("ignore", module="torchvision", message=".*deprecated since 0.13")
         # lpips would read its own weights in a way that torch 2.16 refuses
-        network = lpips.LPIPS(pretrained=False, net="alex", pnet_rand=True, verbose=False)
+        with torch.device("meta"):  # or it would draw 59 million weights for a classifier
+            network = lpips.LPIPS(pretrained=False, net="alex", pnet_rand=True, verbose=False)
+    network.to_empty(device="cpu").scaling_layer = lpips.ScalingLayer()
     network.load_state_dict(
         read_weights(Path(lpips.__file__).parent / "weights/v0.1/alex.pth"), strict=False
     )
