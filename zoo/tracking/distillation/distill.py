@@ -214,11 +214,12 @@ def _build_config(model: Model, ref: str | Path, options: Mapping[str, Any]) -> 
         "image_size": size,
         "num_landmarks": keypoints["count"],
         "input_size": max(reduced // SIZE_MULTIPLE, 1) * SIZE_MULTIPLE,
-        "model.edges": keypoints["edges"],
     }
     cfg = load_config(BASE_CONFIG, {**defaults, **options})
     node, outer = describe_as_part(ref, model.package, "teacher")
     cfg = cfg | outer | {"origins": {}}
+    # As an option, this would make the loader build and try the teacher of the base config.
+    cfg["model"].setdefault("edges", keypoints["edges"])
     cfg["model"]["teacher"] = node
     cfg["train"]["init"] = {"teacher": f"{TEACHER_DIR}:pipeline"}
     if keypoints["semantics"] == "annotated":
