@@ -13,7 +13,8 @@ import scipy.io
 import torch
 from torch import nn
 from torch.utils.data import DataLoader
-from torchvision.models.detection import keypoint_rcnn
+from torchvision.models.detection import faster_rcnn, keypoint_rcnn
+from torchvision.models.resnet import Bottleneck, ResNet
 
 import registry
 from registry import ROLES, ConfigError
@@ -21,6 +22,7 @@ from registry.contract import Encoding, need
 from registry.testing.checks import find_style_problems
 from registry.testing.instance_checks import NUM_FINDER_FRAMES
 from tests.project.test_configs import own_data
+from tests.support import processes
 from tests.support.cases import for_each
 from tests.support.paths import PART_FILES, ROOT
 from tests.support.readers.bbc_pose import bbc_pose
@@ -101,10 +103,23 @@ def test_the_file_registers_its_path_and_nothing_else(name):
 
 @pytest.fixture
 def small_forms(monkeypatch):
-    """Shrink what no argument can: the matching of faces, and torchvision's head for keypoints."""
+    """Shrink what no argument can: searches, torchvision's R-CNN, and the network of FVD."""
     monkeypatch.setattr("zoo.drawing.portrait.feature_matching.NUM_STEPS", 2)
-    head = keypoint_rcnn.KeypointRCNNHeads
+    monkeypatch.setattr("zoo.drawing.patterns.SEARCH_SIDE", 16)
+    head, box_head = keypoint_rcnn.KeypointRCNNHeads, faster_rcnn.TwoMLPHead
     monkeypatch.setattr(keypoint_rcnn, "KeypointRCNNHeads", lambda x, ys: head(x, (4, ys[-1])))
+
+    def resnet(*, weights, progress, norm_layer):
+        return ResNet(Bottleneck, [1] * 4, 1, width_per_group=1, norm_layer=norm_layer)
+
+    def pool_and_embed(_, width):
+        return nn.Sequential(nn.AdaptiveAvgPool2d(1), box_head(256, width))
+
+    monkeypatch.setattr(keypoint_rcnn, "resnet50", resnet)
+    monkeypatch.setattr(faster_rcnn, "TwoMLPHead", pool_and_embed)
+    # test_metrics.py runs the real I3D.
+    embed = nn.Sequential(nn.AdaptiveAvgPool3d(1), nn.Flatten())
+    monkeypatch.setattr("components.metrics.fvd.i3d", lambda weights: embed)
 
 
 @pytest.mark.slow
@@ -126,7 +141,8 @@ def test_a_dataset_goes_into_a_plain_loader(name, files):
     dataset = registry.build({"type": name, **EXAMPLES[name]})
     first = dataset[-1]
     copy = pickle.loads(pickle.dumps(dataset))  # as a spawned worker gets it
-    batch = next(iter(DataLoader(copy, batch_size=8, shuffle=True, num_workers=1, timeout=60)))
+    worker = {"num_workers": 1, "multiprocessing_context": processes.get_context(), "timeout": 60}
+    batch = next(iter(DataLoader(copy, batch_size=8, shuffle=True, **worker)))
     for key, value in first.items():
         assert np.shape(batch[key]) == (min(8, len(dataset)), *np.shape(value))
     with pytest.raises(IndexError):

@@ -53,16 +53,28 @@ def run(words, *, env=None, cwd=None) -> subprocess.CompletedProcess[str]:
     return subprocess.CompletedProcess(words, process.returncode, out, err)
 
 
+def get_context():
+    """Return the context for pools and loaders whose processes import nothing of ours at first.
+
+    Use it instead of the default context. That one would start the only server without the
+    libraries, and every later fork would have to import them.
+    """
+    if sys.platform != "linux":
+        return multiprocessing.get_context("spawn")
+    context = multiprocessing.get_context("forkserver")
+    context.set_forkserver_preload(["tests.support.processes.preload"])
+    with patch.dict(os.environ, PYTHONPATH=str(ROOT)):  # the server ignores our sys.path
+        forkserver.ensure_running()
+    return context
+
+
 class Fork:
     """The part of ``Popen`` that the tests use; a stream is ``PIPE`` or a file descriptor."""
 
     def __init__(self, words, env, cwd, stdout, stderr):
         self.args = words
         (self.stdout, out), (self.stderr, err) = _ends(stdout), _ends(stderr)
-        context = multiprocessing.get_context("forkserver")
-        context.set_forkserver_preload(["tests.support.processes.preload"])
-        with patch.dict(os.environ, PYTHONPATH=str(ROOT)):  # the server ignores our sys.path
-            forkserver.ensure_running()
+        context = get_context()
         self._process = context.Process(target=_interpret, args=(words[1:], env, cwd, out, err))
         with out, err:
             self._process.start()
