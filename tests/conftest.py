@@ -150,6 +150,14 @@ def short_summaries():
         yield
 
 
+@pytest.fixture(scope="module")
+def short_verdicts():
+    """Let a run's verdict follow the optical flow over 2 spans of frames, instead of 12."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("components.diagnostics.pose_scores.NUM_PAIRS", 2)
+        yield
+
+
 @pytest.fixture(scope="session")
 def tiny_run(tmp_path_factory):
     """The folder of a finished run of `tiny_config`. Copy it before changing it."""

@@ -33,6 +33,7 @@ from tests.migrations.freeze_release import (
     tracked_points,
 )
 from tests.support.cases import sweep
+from zoo.tracking.inference.chain.zoom import choose_zoom
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
 
@@ -105,9 +106,38 @@ def test_a_package_opens_verifies_and_can_be_saved_again(version, run, tmp_path)
     assert landmarks(zoo.load(tmp_path / "again")) == landmarks(model)
 
 
+@pytest.fixture(scope="module")
+def zooms():
+    """The zooms that have been chosen, by the release and by all settings that they depend on."""
+    return {}
+
+
 @pytest.fixture(params=FITS)
-def project(request, tmp_path, monkeypatch):
-    """Unpack a release's frames, set, fit, package and results; return its record of them."""
+def project(request, tmp_path, monkeypatch, zooms):
+    """Unpack a release's frames, set, fit, package and results; return its record of them.
+
+    The search for a zoom takes most of a prediction, so the fit and its package share it while
+    their settings agree. If their networks differed, so would their points.
+    """
+
+    def choose_once(detection, pose, frames, *args):
+        detector = detection.detector
+        key = (
+            *(
+                request.param,
+                repr(detection.thresholds),
+                detection.min_mean_score,
+                detection.image_size,
+            ),
+            *(detection.num_individuals, detector.any_size, repr(detector.crop_sides), *args),
+            *(frame.image.tobytes() for frame in frames),
+        )
+        if key not in zooms:
+            zooms[key] = choose_zoom(detection, pose, frames, *args)
+        return zooms[key]
+
+    for module in ("predictor", "chain.locating"):
+        monkeypatch.setattr(f"zoo.tracking.inference.{module}.choose_zoom", choose_once)
     shutil.unpack_archive(RELEASES / request.param / "fit.zip", tmp_path)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("huggingface_hub.constants.HF_HUB_OFFLINE", True)

@@ -25,7 +25,12 @@ from components.warps.quarter_turn import quarter_turn_spline
 from registry import build
 from registry.contract import Batch, Landmarks, Outputs
 from tests.support.official.bkind import model_of
-from tests.support.official.golden_file import Golden, official_names, require_all_read
+from tests.support.official.golden_file import (
+    Golden,
+    list_tensors,
+    official_names,
+    require_all_read,
+)
 from zoo.convert.bkind import convert
 
 TURNS = {"90": 1, "180": 2, "-90": 3}  # quarters, counter-clockwise
@@ -334,7 +339,7 @@ def test_balanced_error(operators):
 def test_every_tensor_is_read(request):
     unread = {"bkind_operators/output/masked_mse": "its mean is part of normalised_term"}
     for name in ("bkind_forward", "bkind_train"):
-        for key in Golden(name).tensors:
+        for key in list_tensors(name):
             if re.search(r"(after_curriculum|step1)/grad_l2", key):
                 unread[f"{name}/{key}"] = "norm of gradients that are there themselves"
             elif "_map" in key or re.search(r"^output.*predict\.[012]\.", key):

@@ -15,6 +15,7 @@ import re
 import runpy
 import shlex
 import threading
+from functools import cache
 from pathlib import Path
 from urllib.request import Request, urlopen
 
@@ -31,6 +32,7 @@ from components.data.media.video_writer import write_video
 from registry.config.options import parse_options
 from registry.io.provenance import digest_files
 from registry.signatures import read_signature
+from registry.testing import fitting
 from tests.support.cases import for_each, sweep
 from tests.support.hub_server import serve
 from tests.support.hub_state import ALICE
@@ -40,7 +42,7 @@ from tests.support.tiny.discovery import BACKBONE
 from zoo.cli import main
 from zoo.cli.app import _parsed
 
-pytestmark = pytest.mark.usefixtures("short_summaries")
+pytestmark = pytest.mark.usefixtures("short_summaries", "short_verdicts")
 
 README = ROOT / "README.md"
 DOCS = ROOT / "docs"
@@ -114,6 +116,7 @@ def shorten(node):
         node["iterations"] = max(1, node["iterations"] // 1000)
         node["batch_size"] = min(node["batch_size"], 2)
         node.pop("total_batch_size", None)
+        node["panels_every"] = 0
     if node.get("type") == "datasets/puppets":
         node |= {"clips": 2, "frames_per_clip": 6, "pair_range": None}
     if node.get("type") == "encoders/light_unet" and node.get("levels") == 4:  # trained by fit
@@ -144,18 +147,24 @@ def visit(server, *, browser):
         server.shutdown()
 
 
+@cache
+def build_puppets():
+    return registry.build(
+        {"type": "datasets/puppets", "split": "test", "clips": 3, "frames_per_clip": 16}
+    )
+
+
+@cache
+def frame(index: int) -> np.ndarray:
+    return cv2.resize(build_puppets().image(index), (96, 80))
+
+
 @pytest.fixture
 def workspace(tmp_path, monkeypatch):
     """A folder with the files that the pages mention; runs in it are short."""
     monkeypatch.chdir(tmp_path)
     Path("configs").symlink_to(ROOT / "configs")  # of a checkout, as the first command has it
-    puppets = registry.build(
-        {"type": "datasets/puppets", "split": "test", "clips": 3, "frames_per_clip": 16}
-    )
-
-    def frame(index: int) -> np.ndarray:
-        return cv2.resize(puppets.image(index), (96, 80))
-
+    puppets = build_puppets()
     for clip, name in enumerate(("clip.mp4", "clips/one.mp4", "clips/two.mp4")):
         Path(name).parent.mkdir(exist_ok=True)
         write_video(name, [frame(16 * clip + t) for t in range(12)], 25)
@@ -179,6 +188,10 @@ def workspace(tmp_path, monkeypatch):
                 rows.writerow([f"{i}.png", *xy.ravel().round(2)])
 
     monkeypatch.setattr("zoo.training.comparison.budget.MAX_CALIBRATION_S", 0.0)
+    first_configs = {role: (key, configs[:1]) for role, (key, configs) in fitting.SLOTS.items()}
+    monkeypatch.setattr(fitting, "SLOTS", first_configs)  # in which `check` tries a part
+    # The clips show no rodent, so its model tries every zoom on each of these frames.
+    monkeypatch.setattr("zoo.tracking.inference.predictor.NUM_ZOOM_FRAMES", 1)
     monkeypatch.setattr("zoo.cli.web_server.run_server", visit)
     monkeypatch.setenv("NO_PROXY", "*")
     resolve = registry.config.loader._resolve_config

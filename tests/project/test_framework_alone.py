@@ -13,13 +13,17 @@ PAPERS = ("factorized_puppets", "keypointgan_puppets", "fomm_puppets_flow")
 
 PROGRAM = """
 import json, sys
+from functools import partial
 import numpy as np
 import registry, zoo
+from components.hooks import summary
 
+summary.draw_frames = partial(summary.draw_frames, frames=2)
 report = {"origin": zoo.__file__}
 for name in sys.argv[1:]:
     options = {"train.iterations": 2, "train.batch_size": 2, "train.measure_images": False}
     options |= {"evaluate.fit_items": 16, "evaluate.batch_size": 8}
+    options |= {"width": 4, "train.panels_every": 0, "data.train_size": 8}
     cfg = registry.load_config(name)
     test = "data.test.frame_dataset" if "frame_dataset" in cfg["data"]["test"] else "data.test"
     for key in (test, "data.val"):

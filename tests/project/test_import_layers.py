@@ -25,13 +25,18 @@ def parsed(file):
     return ast.parse((ROOT / file).read_text(encoding="utf-8"))
 
 
+@cache
+def list_nodes(tree):
+    return list(ast.walk(tree))
+
+
 def trees(files=FILES):
     return ((file, parsed(file)) for file in files)
 
 
 def imports(tree):
     """Every imported module, also inside functions and by a string given to import_module."""
-    for node in ast.walk(tree):
+    for node in list_nodes(tree):
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom):
@@ -40,16 +45,15 @@ def imports(tree):
             yield from (f"{node.module}.{alias.name}" for alias in node.names)
 
 
+@cache
 def calls(tree):
     """The dotted name of everything that is called: ``torch.load``, ``print``."""
-    for node in ast.walk(tree):
-        if isinstance(node, ast.Call):
-            yield ast.unparse(node.func), node
+    return [(ast.unparse(n.func), n) for n in list_nodes(tree) if isinstance(n, ast.Call)]
 
 
 def names(tree):
     """The last part of every name that is read: ``linspace`` of ``np.linspace``."""
-    for node in ast.walk(tree):
+    for node in list_nodes(tree):
         if isinstance(node, ast.Attribute):
             yield node.attr
         elif isinstance(node, ast.Name):

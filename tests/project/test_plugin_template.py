@@ -13,6 +13,13 @@ pytestmark = pytest.mark.slow
 TEMPLATE = ROOT / "examples" / "plugin"
 ENTRY, PART = "example-convnext-regressor", "encoders/example/convnext"
 
+# `check` would also try each part in the papers' configs, which no test of the template looks at.
+CONFTEST = """
+from registry.testing import fitting
+
+fitting.SLOTS.clear()
+"""
+
 LIST = """
 import json, sys, warnings
 
@@ -95,6 +102,7 @@ def told(tmp_path_factory):
     pip(python, "install", *OFFLINE, wheel)
     # away from its sources: what is tested is what was installed
     shutil.copytree(home / "copy" / "tests", home / "tests")
+    (home / "tests/conftest.py").write_text(CONFTEST)
 
     def ask(code):
         """Only a new interpreter shows what listing imports."""

@@ -8,6 +8,7 @@ import json
 import math
 import os
 import runpy
+import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
@@ -36,7 +37,7 @@ from registry.runtime.workers import open_pool
 from registry.training.engine.mmengine_runner import wrap_distributed
 from registry.training.job import Job
 from registry.training.runner import train, train_and_evaluate
-from tests.project.test_configs import QUICK, data, small  # noqa: F401  data is a fixture
+from tests.project.test_configs import QUICK, data, nodes, small  # noqa: F401  data is a fixture
 from tests.support.cases import sweep
 from tests.support.paths import ROOT
 from tests.support.runs import CONFIG, SHORTEST, free_port, read_losses, write_config
@@ -49,7 +50,7 @@ from tests.support.tiny.walking_animal import NAMES, annotated, page_points, pre
 from tests.zoo.tracking.distillation import test_student
 from tests.zoo.tracking.fewshot import test_detection, test_fit, test_student_recipe
 from tests.zoo.tracking.finders.subjects.test_tracked import install_stand_ins
-from zoo.cli import main
+from zoo.cli import machine_check, main
 from zoo.tracking.annotate.session import AnnotationSession
 from zoo.tracking.finders.students import rounds
 
@@ -62,6 +63,11 @@ WAITING = ["factorized_people", "factorized_people_clips"]  # they read the join
 ONLY_FLOAT32 = ["forecast_people"]  # its step has only coordinates, which bfloat16 would round
 # The second of two GPUs, with the limits of MPS besides: one run finds both kinds of mistakes.
 STRICT = {"gpus": 2, "like_mps": True}
+# The shortest config, with a transform that draws random numbers for each item.
+WARPED = f"""{SHORTEST}
+warp = dict(type="warps/tps_gaussian")
+data["transforms"] = [dict(type="transforms/tps_pair", driving_warp=warp)]
+"""
 
 
 @pytest.fixture(scope="module")
@@ -87,6 +93,7 @@ def shorten_summaries(patch):
         (summary, "draw_frames", {"frames": 2}),
     ):
         patch.setattr(module, name, partial(getattr(module, name), **size))
+    patch.setattr("components.diagnostics.pose_scores.NUM_PAIRS", 2)
 
 
 def command(patch, folder, *words):
@@ -132,6 +139,19 @@ def small_config(name, **settings):
     cfg["train"] |= settings
     if "num_views" in cfg["model"]:
         cfg["model"]["num_views"] = 2
+    for _, node in nodes(cfg["data"]):
+        if node["type"] == "datasets/point_tracks":
+            node["max_frames"] = 8
+    return cfg
+
+
+def config_for_steps(name, amp):
+    """Return a small config that prepares few items before its first step."""
+    cfg = small_config(name, iterations=9, amp=amp)
+    if cfg["data"].get("train"):
+        cfg["data"]["train_size"] = 4
+    if "num_views" in cfg["model"]:  # it encodes every labelled frame
+        cfg["data"]["train"]["fold"] = (0, 10)
     return cfg
 
 
@@ -145,7 +165,7 @@ def small_config(name, **settings):
 )
 @pytest.mark.parametrize("name", [name for name in CONFIGS if name not in WAITING])
 def test_a_training_step_never_waits_for_the_gpu(gpus, data, tmp_path, name, amp, device, index):  # noqa: F811
-    folder, cfg = data(ROOT / f"configs/{name}.py"), small_config(name, iterations=9, amp=amp)
+    folder, cfg = data(ROOT / f"configs/{name}.py"), config_for_steps(name, amp)
     record = gpus.run(waits_in_second_step, folder, cfg, tmp_path, device, gpus=2)
     assert record.result == {}
     assert list(record.operations) == [index]
@@ -220,7 +240,7 @@ def test_a_run_moves_between_devices_and_its_card_names_them(gpus, tmp_path, tex
     assert hardware in (package / "README.md").read_text()
 
 
-def diverge_in_fifth_step(patch, cfg, work_dir, in_gradient):
+def diverge_in_third_step(patch, cfg, work_dir, in_gradient):
     """Return the error, and the weights at the start of each step."""
     weights, set_lr, forward = [], Job.set_lr, Redraw.forward
 
@@ -230,14 +250,14 @@ def diverge_in_fifth_step(patch, cfg, work_dir, in_gradient):
 
     def loss(self, outputs, batch):
         value = forward(self, outputs, batch)
-        if len(weights) != 5:
+        if len(weights) != 3:
             return value
         return (0 * value).sqrt() if in_gradient else value * math.nan
 
     patch.setattr(Job, "set_lr", start_step)
     patch.setattr(Redraw, "forward", loss)
     with pytest.raises(FloatingPointError) as error:
-        train(cfg, work_dir)
+        train(cfg, work_dir, trial_step=False)
     return str(error.value), [each.numpy() for each in weights]
 
 
@@ -245,18 +265,21 @@ def diverge_in_fifth_step(patch, cfg, work_dir, in_gradient):
 @pytest.mark.parametrize(
     ("options", "culprit"),
     [
-        ({"train.checkpoint_every": 4, "train.log_every": 6}, "loss_redraw"),
-        ({"train.log_every": 0, "train.muon": 1.0}, "the gradient of 'bottleneck'"),
+        ({"train.checkpoint_every": 2, "train.log_every": 4}, "loss_redraw"),
+        (
+            {"train.checkpoint_every": 2, "train.log_every": 0, "train.muon": 1.0},
+            "the gradient of 'bottleneck'",
+        ),
     ],
 )
 def test_a_run_that_diverges_stops_before_it_logs_or_saves(gpus, tmp_path, options, culprit):
     cfg = load_config(write_config(tmp_path), {"train.batch_size": 2, **options})
-    record = gpus.run(diverge_in_fifth_step, cfg, tmp_path / "run", "gradient" in culprit)
+    record = gpus.run(diverge_in_third_step, cfg, tmp_path / "run", "gradient" in culprit)
     error, weights = record.result
-    assert error.startswith(f"iteration 5: {culprit} is not finite. The last checkpoint is from")
-    assert len(weights) == 6  # the next line of the log, or the next checkpoint
-    assert not np.array_equal(weights[3], weights[4])
-    assert np.array_equal(weights[4], weights[5])
+    assert error.startswith(f"iteration 3: {culprit} is not finite. The last checkpoint is from")
+    assert len(weights) == 4  # the next line of the log, or the next checkpoint
+    assert not np.array_equal(weights[1], weights[2])
+    assert np.array_equal(weights[2], weights[3])
     state = checkpoint.load(tmp_path / "run/last.pth")
     assert state["iteration"] == cfg["train"]["checkpoint_every"]
     assert all(value.isfinite().all() for value in state["model"].values())
@@ -316,17 +339,18 @@ def test_commands_on_the_second_gpu(gpus, inputs, tmp_path, line):
 
 
 @pytest.mark.promise("In a simulation")
-def test_report(gpus, tmp_path, short_summaries):
-    train_and_evaluate(load_config(write_config(tmp_path), {"train.iterations": 1}), tmp_path / "a")
+def test_report(gpus, tmp_path, tiny_run):
+    shutil.copytree(tiny_run, tmp_path / "a")
     on_second_gpu(gpus, tmp_path, "report", "a")
     assert (tmp_path / "a/report.html").is_file()
 
 
 @pytest.mark.promise("In a simulation")
-def test_prepare_flow(gpus, inputs):
-    config = write_config(inputs, text=flow.CONFIG.replace("gaps=(1, 3)", "gaps=(3,)"))
+def test_prepare_flow(gpus, tmp_path):
+    write_photographs(tmp_path / "clips/one", range(2))
+    config = write_config(tmp_path, text=flow.CONFIG.replace("gaps=(1, 3)", "gaps=(1,)"))
     words = ["prepare", "flow", config, "--estimator", "raft_small", "--weights", "random"]
-    on_second_gpu(gpus, inputs, *words)
+    on_second_gpu(gpus, tmp_path, *words)
 
 
 def test_prepare_video(gpus, inputs):
@@ -344,14 +368,16 @@ def serve_steps(patch, folder, *words):
 
 @pytest.mark.promise("In a simulation")
 def test_benchmark_serves_steps(gpus, tmp_path):
-    words = ["serve", write_config(tmp_path)]
+    words = ["serve", write_config(tmp_path, text=WARPED)]
     on_second_gpu(gpus, tmp_path, *words, function=serve_steps)
 
 
-def without_the_hub(patch, *args):
+def without_the_hub(patch, folder, *words):
+    cfg = load_config(machine_check.CONFIG, {"train.batch_size": 2})
+    patch.setattr(machine_check, "CONFIG", write_config(folder, "pair.json", json.dumps(cfg)))
     patch.setattr("zoo.cli.machine_check._check_hub", lambda: ("note", "not asked"))
     patch.setattr("zoo.cli.machine_check.COMMITS", {})
-    command(patch, *args)
+    command(patch, folder, *words)
 
 
 @pytest.mark.promise("In a simulation")
@@ -435,6 +461,8 @@ def name_gpu_of_student(cfg, folder, device):
 def teach_under_a_launcher(patch, folder):
     patch.setattr(torch.distributed, "is_initialized", lambda: True)
     patch.setattr(rounds, "_train_apart", name_gpu_of_student)
+    # Like a new process, a new thread starts on the first GPU.
+    patch.setattr(rounds, "open_pool", ThreadPoolExecutor)
     with torch.cuda.device(1):  # as the second process of a launcher has chosen
         rounds._train({}, folder)
 
@@ -454,7 +482,8 @@ def predict_with_four_threads(patch, *args):
 
 @pytest.mark.parametrize("like_mps", [False, True])
 def test_predict_uses_threads_except_on_mps(gpus, inputs, tmp_path, like_mps):
-    words = ["predict", "factorized-puppets", "clip.mp4", "--out", tmp_path, "--device", "cuda:1"]
+    words = ["predict", "factorized-puppets", "clips/short.mp4", "--batch-size", 2]
+    words += ["--out", tmp_path, "--device", "cuda:1"]
     record = gpus.run(predict_with_four_threads, inputs, *words, gpus=2, like_mps=like_mps)
     assert list(record.operations) == [1]  # in a new thread, the current GPU is the first
     assert (record.threads == {"MainThread"}) == like_mps
@@ -528,7 +557,10 @@ def masked_walk(tmp_path_factory):
 
 
 STUDENTS = {
-    "train discovery_student --data set --work-dir": test_student.DISCOVERY,
+    "train discovery_student --data set --work-dir": {
+        **test_student.DISCOVERY,
+        "data.train.frame_dataset.max_frames": 8,
+    },
     "fit set --labels labels.csv --config named_student --out": {
         **test_student_recipe.TINY,
         "train.iterations": 2,
@@ -564,7 +596,7 @@ def people(tmp_path_factory):
     script = runpy.run_path(str(ROOT / "tools/zoo/preview_clips.py"))
     draw_person = script["draw_person"]
     write_video(folder / "walker.mp4", script["draw_walker"](0, (192, 128), 4, 12), 12)
-    clip = draw_person(3, 160)[[0, 12]]
+    clip = draw_person(3, 160, 13)[[0, 12]]
     write_video(folder / "person.mp4", list(clip), 10)
     Image.fromarray(clip[1]).save(folder / "other.png")
     Image.fromarray(draw_person(0, 160, 1)[0]).save(folder / "person.png")
@@ -585,20 +617,21 @@ def test_commands_of_the_models_of_people(gpus, people, tmp_path, line):
 @pytest.mark.parametrize("amp", sweep([True, False], slow=[True]))
 @pytest.mark.parametrize("name", WAITING)
 def test_a_training_step_of_the_models_of_people(gpus, data, tmp_path, name, amp):  # noqa: F811
-    folder, cfg = data(ROOT / f"configs/{name}.py"), small_config(name, iterations=9, amp=amp)
+    folder, cfg = data(ROOT / f"configs/{name}.py"), config_for_steps(name, amp)
     record = gpus.run(waits_in_second_step, folder, cfg, tmp_path, "cuda:1", gpus=2)
     assert list(record.operations) == [1]
 
 
-def export_from_gpu(patch, file):
-    model = zoo.load("factorized-puppets", device="cuda:1")
+def export_from_gpu(patch, run, file):
+    model = zoo.load(run, device="cuda:1")
     zoo.export(model, file, format="torch_export")
     assert next(model.parameters()).is_cuda
 
 
 @pytest.mark.promise("In a simulation")
 def test_a_model_on_a_gpu_is_exported_for_the_cpu(gpus, tmp_path):
-    gpus.run(export_from_gpu, tmp_path / "model.pt2", **STRICT)
+    train(load_config(write_config(tmp_path, text=SHORTEST)), tmp_path / "run", trial_step=False)
+    gpus.run(export_from_gpu, tmp_path / "run", tmp_path / "model.pt2", **STRICT)
     assert all(x.is_cpu for x in torch.export.load(tmp_path / "model.pt2").state_dict.values())
 
 
@@ -704,7 +737,7 @@ def with_mistake(patch, folder, target, mistake, *words):
     ids=["train", "fit", "predict"],
 )
 def test_a_planted_mistake_is_refused(gpus, inputs, tmp_path, line, target, mistake, message):
-    write_config(inputs)
+    write_config(inputs, text=WARPED)
     words = [*line.split(), tmp_path / "out", *(test_fit.TINY_ARGS if "fit" in line else ())]
     with pytest.raises(Refused, match=message):
         on_second_gpu(gpus, inputs, target, mistake, *words, function=with_mistake)
@@ -716,7 +749,9 @@ def with_blocking_copy(patch, *args):
 
 
 def test_a_planted_synchronization_is_counted(gpus, tmp_path):
-    cfg = load_config(write_config(tmp_path), {"train.log_every": 0})
+    cfg = load_config(
+        write_config(tmp_path, text=WARPED), {"train.iterations": 9, "train.log_every": 0}
+    )
     [place] = gpus.run(with_blocking_copy, tmp_path, cfg, tmp_path / "run", "cuda").result
     assert place.startswith("components.ops.per_item_random:")
 

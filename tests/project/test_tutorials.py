@@ -34,7 +34,7 @@ FRAMES = 48  # of the mouse's video
 
 
 @pytest.fixture
-def run(workspace, short_summaries, monkeypatch):  # noqa: F811
+def run(workspace, short_summaries, short_verdicts, monkeypatch):  # noqa: F811
     """Return a function that runs a tutorial, and returns the variables of its Python blocks."""
     for path in workspace.iterdir():  # what the other pages need
         shutil.rmtree(path) if path.is_dir() and not path.is_symlink() else path.unlink()

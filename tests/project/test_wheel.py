@@ -30,8 +30,8 @@ SHIPPED = (
 )
 
 LOOK = """
-import json, sys
-import cv2, numpy as np
+import contextlib, io, json, sys
+import cv2, numpy as np, torch
 import zoo, registry, components
 from registry import load_config
 from zoo import cli
@@ -47,10 +47,14 @@ for name in sys.argv[1:]:
     if ready and hasattr(model, "predict"):
         xy = ready.to_original(model.predict(ready.images).landmarks.xy)
         found["shapes"][name] = [*xy.shape, model.keypoints["count"]]
-found["parameters"] = sum(p.numel() for p in zoo.build("factorized-bbc").parameters())
+with torch.device("meta"):
+    found["parameters"] = sum(p.numel() for p in zoo.build("factorized-bbc").parameters())
 cfg = load_config(index.find_entry("imm-puppets").config)
 model = zoo.build("imm-puppets")
 zoo.save(model, "mine", name="mine", license="apache-2.0", cfg=cfg)
+with contextlib.redirect_stdout(io.StringIO()) as printed:
+    assert cli.main(["predict", "dir:mine", "picture.png", "--out", "found", "--json"]) == 0
+found["predicted"] = json.loads(printed.getvalue())
 sys.stdout.write(json.dumps(found))
 """
 
@@ -173,10 +177,7 @@ def test_the_installed_package_works_without_the_checkout(python, tmp_path, monk
     assert len(made) == len({*new_plugin.TEMPLATE_FILES, ".gitattributes"})
     assert all((tmp_path / "keypoint-zoo-acme" / file).is_file() for file in made)
 
-    words = ("predict", "dir:mine", "picture.png", "--out", "found", "--json")
-    done = subprocess.run([script, *words], cwd=tmp_path, capture_output=True, text=True)
-    assert done.returncode == 0, done.stderr
-    (row,) = json.loads(done.stdout)
+    (row,) = found["predicted"]
     assert (row["frames"], row["table"]) == (1, "found/picture_landmarks.csv")
     assert (tmp_path / "found/picture_landmarks.png").is_file()
     table = (tmp_path / row["table"]).read_text().splitlines()

@@ -6,6 +6,7 @@ import sys
 import venv
 from importlib.util import find_spec
 from pathlib import Path
+from unittest.mock import patch
 
 from tests.support import processes
 from tests.support.paths import ROOT
@@ -33,7 +34,9 @@ def site_packages(python: Path) -> str:
 
 def pip(python: Path, command: str, *words: str | Path) -> None:
     """Run a command of pip."""
-    run(python, "-m", "pip", command, "--quiet", "--disable-pip-version-check", *words)
+    # uv installs pip and the build backends without bytecode, so every call would compile them.
+    with patch.dict(os.environ, PYTHONDONTWRITEBYTECODE=""):
+        run(python, "-m", "pip", command, "--quiet", "--disable-pip-version-check", *words)
 
 
 def run(python: Path, *words: str | Path, cwd: Path | None = None) -> str:

@@ -15,8 +15,11 @@ from components.data.motion.keyframe_choice import select_spans
 from components.data.store.reader import FrameStore
 from registry import build, load_config, train
 from registry.data.loader import RunCache
+from registry.training import runner
 from tests.support.tiny import biped, discovery
 from tests.support.tiny.handheld import prepare, write_frames
+
+pytestmark = pytest.mark.usefixtures("short_summaries", "short_verdicts")
 
 NUM_LANDMARKS = 6
 
@@ -33,6 +36,7 @@ def config(root, **more):
         "train.batch_size": 4,
         "train.lr_factors": (),
         "train.log_every": 0,
+        "train.panels_every": 0,
     }
     for head in ("model.encoder", "data.train.encoder"):
         options |= {f"{head}.encoder": discovery.BACKBONE, f"{head}.features": 8}
@@ -66,8 +70,7 @@ def test_short_clips_are_followed_whole_and_long_ones_in_spans():
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("short_summaries")
-def test_the_model_keeps_a_tree_of_limbs_in_its_package_and_its_results(clip, tmp_path):
+def test_the_model_keeps_a_tree_of_limbs_and_says_if_it_gets_other_points(clip, tmp_path, capsys):
     job = train(config(clip), tmp_path / "run")
     assert "verdict without labels" in job.summary
     zoo.save(zoo.load(tmp_path / "run"), tmp_path / "package", name="biped", license="mit")
@@ -78,21 +81,27 @@ def test_the_model_keeps_a_tree_of_limbs_in_its_package_and_its_results(clip, tm
     assert len(edges) == NUM_LANDMARKS - 1
     assert connected_components(adjacency)[0] == 1
 
+    assert "chosen anew" not in capsys.readouterr().err
+    dataset = build(config(clip)["data"]["train"], "data.train", "datasets")
+    dataset.skeleton = [(0, 5)]
+    job.module.pipeline.prepare(dataset, RunCache(tmp_path, "", 0, print))
+    assert "chosen anew" in capsys.readouterr().err
+    assert job.module.pipeline.limbs() == [(0, 5)]
+
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("short_summaries")
-def test_a_resumed_run_reads_its_tracks_and_ends_as_an_unbroken_one(clip, transitions, tmp_path):
-    whole = train(config(clip, **{"train.iterations": 4}), tmp_path / "whole")
-    train(config(clip), tmp_path / "run")
-    resumed = train(config(clip, **{"train.iterations": 4}), tmp_path / "run", resume="auto")
-    assert transitions == [[True] * 9] * 2
+def test_a_resumed_run_reads_its_tracks_and_ends_as_an_unbroken_one(transitions, tmp_path):
+    clip = write_frames(tmp_path / "clip", [biped.image(t) for t in range(4)])
+    whole = runner.train(config(clip, **{"train.iterations": 4}), tmp_path / "whole")
+    runner.train(config(clip), tmp_path / "run")
+    resumed = runner.train(config(clip, **{"train.iterations": 4}), tmp_path / "run", resume="auto")
+    assert transitions == [[True] * 3] * 2
     torch.testing.assert_close(
         resumed.module.state_dict(), whole.module.state_dict(), rtol=0, atol=0
     )
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("short_summaries")
 def test_no_flow_joins_two_clips_or_two_photographs(transitions, tmp_path):
     rng = np.random.default_rng(0)
     noise = rng.integers(256, size=(12, 6, 6, 3), dtype=np.uint8)
@@ -108,7 +117,6 @@ def test_no_flow_joins_two_clips_or_two_photographs(transitions, tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("short_summaries")
 def test_another_method_learns_the_tracks_from_its_pixels(clip, tmp_path):
     tracks = config(clip)["data"]["train"]
     model = {
@@ -122,7 +130,7 @@ def test_another_method_learns_the_tracks_from_its_pixels(clip, tmp_path):
         "data": {"train": tracks},
         "train": {"iterations": 60, "batch_size": 4, "lr": 0.01, "log_every": 0},
     }
-    job = train(load_config(cfg), tmp_path / "run")
+    job = runner.train(load_config(cfg), tmp_path / "run")
     item = job.datasets("train").sample(3, None)
     image = torch.tensor(item["target"]).movedim(-1, 0)[None] / 255
     xy = job.evaluated().eval().predict(image).landmarks.xy[0].numpy()
@@ -154,35 +162,10 @@ def test_points_keep_to_the_masks_of_a_set_that_is_prepared_anew(clip, tmp_path)
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("short_summaries")
-def test_a_model_that_goes_on_with_other_points_says_so(clip, tmp_path, capsys):
-    pipeline = train(config(clip), tmp_path / "run").module.pipeline
-    assert "chosen anew" not in capsys.readouterr().err
-    dataset = build(config(clip)["data"]["train"], "data.train", "datasets")
-    dataset.skeleton = [(0, 5)]
-    pipeline.prepare(dataset, RunCache(tmp_path, "", 0, print))
-    assert "chosen anew" in capsys.readouterr().err
-    assert pipeline.limbs() == [(0, 5)]
-
-
-@pytest.mark.slow
-@pytest.mark.usefixtures("short_summaries")
-def test_crops_with_far_lower_scores_than_in_training_get_a_warning(clip, tmp_path, capsys):
-    root = prepare(clip, "--set", "autocrop=false")
-    train(config(root), tmp_path / "run")
-    model = zoo.load(tmp_path / "run")
-    usual = float(zoo.predict(model, root).scores.mean())
-    for factor, is_warned in ((1.5, False), (2.5, True)):
-        quantiles = {"score": [factor * usual] * 5}
-        model.ood_detector = replace(model.ood_detector, quantiles=quantiles)
-        zoo.predict(model, root)
-        assert ("the points are doubtful" in capsys.readouterr().err) == is_warned
-
-
-@pytest.mark.slow
-@pytest.mark.usefixtures("short_summaries")
 @pytest.mark.parametrize("is_cropped", [True, False])
-def test_a_package_crops_raw_clips_if_its_model_has_learned_from_crops(clip, tmp_path, is_cropped):
+def test_a_package_crops_raw_clips_if_its_model_has_learned_from_crops(
+    clip, tmp_path, is_cropped, capsys
+):
     search = {"finder": "motion"} if is_cropped else {"options": {"autocrop": False}}
     data = zoo.prepare(clip, tmp_path / "set", size=48, **search)
     run = zoo.train(config(data), work_dir=tmp_path / "run")
@@ -195,3 +178,14 @@ def test_a_package_crops_raw_clips_if_its_model_has_learned_from_crops(clip, tmp
     if is_cropped:  # at the size of the set, which is not that of the model
         assert model.preprocess.image_size != model.preprocess.crop_size == 48
         np.testing.assert_array_equal(zoo.predict(model, data).xy, expected.xy)
+    else:
+        check_that_far_lower_scores_than_in_training_get_a_warning(zoo.load(run), data, capsys)
+
+
+def check_that_far_lower_scores_than_in_training_get_a_warning(model, data, capsys):
+    usual = float(zoo.predict(model, data).scores.mean())
+    for factor, is_warned in ((1.5, False), (2.5, True)):
+        quantiles = {"score": [factor * usual] * 5}
+        model.ood_detector = replace(model.ood_detector, quantiles=quantiles)
+        zoo.predict(model, data)
+        assert ("the points are doubtful" in capsys.readouterr().err) == is_warned

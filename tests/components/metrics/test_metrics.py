@@ -470,13 +470,17 @@ def test_the_distance_of_videos_by_scipy(tmp_path):
     clips, predicted = torch.rand(3, 3, 3, 16, 16), torch.rand(3, 2, 3, 16, 16)
     save_file(network.state_dict(), tmp_path / "i3d.safetensors")
     m = metric("fvd", weights=str(tmp_path / "i3d.safetensors"))
-    m.update(Outputs(frames=predicted[:2]), Batch(frames=clips[:2]))
-    m.update(Outputs(frames=predicted[2:]), Batch(frames=clips[2:]))
+    torch.testing.assert_close(m.network.state_dict(), network.state_dict(), rtol=0, atol=0)
+    calls = []
+    with m.network.register_forward_hook(lambda _, args, output: calls.append((*args, output))):
+        m.update(Outputs(frames=predicted[:2]), Batch(frames=clips[:2]))
+        m.update(Outputs(frames=predicted[2:]), Batch(frames=clips[2:]))
     row = m.compute()
-    codes = [
-        network(F.interpolate(x.transpose(1, 2), size=(2, 224, 224), mode="trilinear") * 2 - 1)
-        for x in (predicted, clips[:, 1:])
-    ]
+    videos, codes = (torch.stack(each, dim=1) for each in zip(*calls))
+    for seen, x in zip(videos, (predicted, clips[:, 1:]), strict=True):
+        enlarged = F.interpolate(x.transpose(1, 2), size=(2, 224, 224), mode="trilinear")
+        torch.testing.assert_close(seen, enlarged * 2 - 1)
+    assert not m.network.training
     (m1, c1), (m2, c2) = ((x.mean(axis=0), np.cov(x.T)) for x in map(np.asarray, codes))
     eigenvalues = np.linalg.eigvals(c1.astype(float) @ c2).real.clip(0)
     wanted = ((m1 - m2) ** 2).sum() + np.trace(c1 + c2) - 2 * np.sqrt(eigenvalues).sum()

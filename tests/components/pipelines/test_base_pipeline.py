@@ -105,7 +105,7 @@ def test_check_finds_what_would_fail_in_a_package(register):
 
 @pytest.mark.slow
 @for_each(("method", "view"), [("thewlis", "warped"), ("factorized", "source"), ("fomm", "source")])
-def test_the_extra_of_an_encoder_reaches_a_loss(register, method, view):
+def test_the_extra_of_an_encoder_reaches_a_loss(register, monkeypatch, method, view):
     class Marks(nn.Conv2d):
         fills = ("maps", "extra.brightness")
 
@@ -129,6 +129,7 @@ def test_the_extra_of_an_encoder_reaches_a_loss(register, method, view):
         "model.encoder": register("encoders", Marks),
         "losses.own": register("losses", Watch),
     }
+    monkeypatch.setattr("registry.testing.fitting.SLOTS", {})  # the run below tries it in a config
     registry.check(options["model.encoder"]["type"])
     dry_run(load_config(f"{method}_puppets", options | {"train.init": {}, "evaluate": {}}))
     torch.testing.assert_close(*seen[0])

@@ -19,7 +19,7 @@ from tests.support.tiny import discovery
 from tests.support.tiny.compare_checkpoints import assert_same
 from zoo.cli import main
 
-pytestmark = pytest.mark.usefixtures("short_summaries")
+pytestmark = pytest.mark.usefixtures("short_summaries", "short_verdicts")
 
 UNSEEN = range(100, 116)
 

@@ -20,7 +20,7 @@ from registry.training.optim.optimizer import lr_factor
 from registry.training.runner import train
 from registry.training.step import ClippingOptimWrapper
 from tests.support.paths import ROOT
-from tests.support.runs import write_config
+from tests.support.runs import SHORTEST, write_config
 
 CONFIGS = ROOT / "configs"
 SHIFT = dict(
@@ -359,7 +359,8 @@ def test_the_config_decides_what_is_clipped(each, tmp_path, monkeypatch):
             made.append(self)
 
     monkeypatch.setattr(registry.training.step, "ClippingOptimWrapper", Noted)
-    cfg = load_config(write_config(tmp_path), {"train.iterations": 1, "train.clip_each": each})
+    options = {"train.iterations": 1, "train.clip": 1.0, "train.clip_each": each}
+    cfg = load_config(write_config(tmp_path, text=SHORTEST), options)
     train(cfg, tmp_path / "work")
     assert {stepper.clip_each for stepper in made} == {each}
 

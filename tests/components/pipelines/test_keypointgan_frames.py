@@ -22,7 +22,7 @@ from registry.training.runner import train, train_and_evaluate
 from tests.support.tiny.compare_checkpoints import assert_same
 from tests.support.tiny.discovery import BACKBONE, COLOURS, SIZE
 
-pytestmark = pytest.mark.usefixtures("short_summaries")
+pytestmark = pytest.mark.usefixtures("short_summaries", "short_verdicts")
 
 NAMES = ["left_hand", "neck", "right_hand"]
 
@@ -108,6 +108,7 @@ def test_it_resumes_exactly(options, tmp_path):
     def run(steps, name):
         more = {"train.iterations": steps, "train.lr_factors": [], "train.panels_every": 0}
         more |= {"losses.centre.warmup": 3, "losses.flow.warmup": 3}  # the same for each length
+        more |= {"data.train_size": 8, "train.batch_size": 4}
         cfg = load_config("keypointgan_frames", options | more)
         return train(cfg, tmp_path / name, resume="auto").module.state_dict()
 

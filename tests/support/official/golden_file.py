@@ -39,7 +39,8 @@ class Golden:
             for key, made in json.loads(meta["generated_weights"]).items():
                 # the recipe of the golden README: NumPy's frozen legacy generator
                 draw = np.random.RandomState(made["seed"]).standard_normal(np.prod(made["shape"]))
-                array = (draw * made["std"]).astype(np.float32).reshape(made["shape"])
+                draw *= made["std"]
+                array = draw.astype(np.float32).reshape(made["shape"])
                 self.tensors[f"weights/{key}"] = torch.from_numpy(array)
 
     def __getitem__(self, key: str) -> torch.Tensor:
@@ -69,6 +70,16 @@ class Golden:
         assert error <= max(self.atol[key], slack), f"{key}: {error:.3g} > {self.atol[key]:.3g}"
 
 
+def list_tensors(name: str) -> list[str]:
+    """Return the keys of an excerpt, without drawing its millions of generated weights."""
+    keys = []
+    for path in GOLDEN.glob(f"{name}.*safetensors"):
+        with safe_open(path, "pt") as file:
+            generated = json.loads(file.metadata()["generated_weights"])
+            keys += [*file.keys(), *(f"weights/{key}" for key in generated)]
+    return keys
+
+
 def require_all_read(
     request: pytest.FixtureRequest, *names: str, unread: Mapping[str, str]
 ) -> None:
@@ -82,7 +93,7 @@ def require_all_read(
     reporter = request.config.pluginmanager.get_plugin("terminalreporter")
     if reporter.stats.get("deselected") or any("::" in word for word in request.config.args):
         pytest.skip("not all tests of the file were run")
-    left = {f"{name}/{key}" for name in names for key in Golden(name).tensors}
+    left = {f"{name}/{key}" for name in names for key in list_tensors(name)}
     left -= {f"{name}/{key}" for name in names for key in Golden.reads[name]}
     difference = sorted(left ^ set(unread))
     assert not difference, difference  # pytest explains only assertions of test files

@@ -6,14 +6,19 @@ would wait. It does not show the kernels' own limits, rounding or speed, nor cuD
 or ``torch.compile``. It rests on private parts of torch, and on ``driver.cpp``.
 """
 
+import gc
 import multiprocessing
 import os
 import shutil
 import subprocess
 import sys
 from concurrent.futures import ProcessPoolExecutor
+from functools import cache
 from pathlib import Path
 
+import tests.support.bytecode  # noqa: F401  a new process begins with this file
+
+# isort: split
 import pytest
 import torch
 
@@ -46,6 +51,7 @@ class SimulatedGpus(ProcessPoolExecutor):
 
 
 def _call(function, args, gpus, like_mps):
+    _freeze_imports()
     os.environ["CUDA_VISIBLE_DEVICES"] = ",".join(map(str, range(gpus)))
     record = tensors.record = tensors.Record(like_mps)
     try:
@@ -55,6 +61,12 @@ def _call(function, args, gpus, like_mps):
         if record.refused:
             raise Refused("\n".join(dict.fromkeys(record.refused)))
     return record
+
+
+@cache
+def _freeze_imports():
+    """Spare the garbage collector the modules that the first function has brought with it."""
+    gc.freeze()
 
 
 def _compile_driver(folder):

@@ -14,6 +14,7 @@ from torch.utils._python_dispatch import TorchDispatchMode
 from tests.support.simulated_gpu import rules
 
 CPU = torch.device("cpu")
+PLAIN = {int, float, bool, type(None)}  # most arguments, which need no closer look
 PACKAGES = ("registry", "components", "zoo", "tests")
 
 
@@ -109,28 +110,29 @@ class Allocation(TorchDispatchMode):
 
 def dispatch(op, args, kwargs):
     """Check an operation as a GPU would, compute it on the CPU, and return it on its device."""
-    tensors = []
+    tensors, devices = [], []
 
     def to_host(tensor):
         tensors.append(tensor)
-        return tensor.host if isinstance(tensor, GpuTensor) else tensor
+        if not isinstance(tensor, GpuTensor):
+            return tensor
+        devices.append(tensor.device)
+        return tensor.host
 
     host_args = _map(to_host, args)
     host_kwargs = {key: _map(to_host, value) for key, value in kwargs.items()}
-    source = next((x.device for x in tensors if isinstance(x, GpuTensor)), CPU)
-    target = kwargs.get("device") or source
-    if source.type != "cuda" and target.type != "cuda":
+    source = devices[0] if devices else None
+    target = _find_gpu(kwargs["device"]) if kwargs.get("device") else source
+    if not source and not target:
         return op(*args, **kwargs)
-    if target.type == "cuda" and target.index is None:
-        target = torch.device("cuda", torch.cuda.current_device())
     if "device" in kwargs:
         host_kwargs["device"] = CPU
-    _check(op, args, kwargs, tensors, target if target.type == "cuda" else source)
+    _check(op, args, kwargs, tensors, target or source)
     with no_dispatch(), _alone() if record.like_mps else nullcontext():
         result = _compute(op, host_args, host_kwargs, tensors)
     if rules.name_of(op) == "copy_":
         return args[0]
-    if target.type != "cuda":
+    if not target:
         return result
     written = {id(x.host): x for x in tensors if x.is_cuda} if op._schema.is_mutable else {}
 
@@ -153,13 +155,22 @@ def refuse(reason, error=RuntimeError):
     raise error(f"simulated GPU: {reason}")
 
 
+def _find_gpu(device):
+    """Return a device with its index; None if it is no GPU."""
+    if device.type != "cuda":
+        return None
+    if device.index is None:
+        device = torch.device("cuda", torch.cuda.current_device())
+    if device.index >= torch.cuda.device_count():
+        refuse(f"there is no {device}")
+    return device
+
+
 def _check(op, args, kwargs, tensors, device):
     record.operations[device.index] += 1
     record.threads.add(threading.current_thread().name)
     if record.forked:
         refuse("CUDA cannot be used in a forked process")
-    if device.index >= torch.cuda.device_count():
-        refuse(f"there is no {device}")
     if reason := rules.refusal(op, args, kwargs, tensors):
         refuse(f"{rules.name_of(op)} {reason}")
     if rules.synchronizes(op, args, kwargs):
@@ -187,11 +198,10 @@ def _map(function, value):
     """Apply a function to the tensors in nested lists and tuples; torch's pytree is slower."""
     if isinstance(value, Tensor):
         return function(value)
-    if isinstance(value, list):
-        return [_map(function, each) for each in value]
-    if isinstance(value, tuple):
-        return tuple(_map(function, each) for each in value)
-    return value
+    if not isinstance(value, (list, tuple)):
+        return value
+    mapped = [each if type(each) in PLAIN else _map(function, each) for each in value]
+    return mapped if isinstance(value, list) else tuple(mapped)
 
 
 def find_place():

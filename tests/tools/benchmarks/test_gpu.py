@@ -1,13 +1,23 @@
 """`tools/benchmark.py gpu`, on a CPU with narrowed networks."""
 
 import json
+from concurrent.futures import ProcessPoolExecutor
 
 import pytest
 
+from tests.support import processes
 from tools import benchmark
 from tools.benchmarks import gpu
 
 NARROW = ["width=2", "losses.perceptual.width=2", "image_size=32"]
+
+
+def take_single_steps():
+    gpu.NUM_WARM_UP_STEPS = gpu.STEPS_PER_ROUND = 1
+
+
+def open_pool(workers, context):
+    return ProcessPoolExecutor(workers, processes.get_context(), take_single_steps)
 
 
 @pytest.mark.slow
@@ -18,6 +28,8 @@ def test_each_result_is_saved_before_the_next_is_measured(tmp_path, monkeypatch,
     monkeypatch.setattr(gpu, "NUM_FRAMES", 4)
     monkeypatch.setattr(gpu, "NUM_WARM_UP_FRAMES", 2)
     monkeypatch.setattr(gpu, "PERIOD", 1)
+    monkeypatch.setattr(gpu, "PERSON_SIZE", 32)
+    monkeypatch.setattr(gpu, "ProcessPoolExecutor", open_pool)
     file, saved_before_inference = tmp_path / "gpu.json", []
     write_clips = gpu._write_clips
 

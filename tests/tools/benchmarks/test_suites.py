@@ -4,7 +4,7 @@ import pytest
 import torch
 
 from components.layers.conv import conv3x3
-from registry import load_config
+from registry import build, load_config
 from registry.runtime.precision import select_precision
 from tools.benchmarks import io_variants, model_variants, op_variants, suites
 from tools.benchmarks.timing import Setup, time_variants
@@ -48,7 +48,10 @@ def test_the_startup_variants_that_need_no_torch_run():
 
 
 @pytest.mark.slow
-def test_the_backbone_is_timed_in_float32_and_in_the_precision_of_the_device():
+def test_the_backbone_is_timed_in_float32_and_in_the_precision_of_the_device(monkeypatch):
+    small = {"layers": (0, 1), "input_size": 56}  # a narrower network would stay in float32
+    monkeypatch.setattr(model_variants, "build", lambda node: build(node | small))
+    torch.manual_seed(0)
     variants = model_variants.backbone_variants("cpu", 1)
     assert {"float32", select_precision(torch.device("cpu"))} <= set(variants)
     exact, *others = (run().maps for run in variants.values())
