@@ -4,6 +4,7 @@ import copy
 import math
 import os
 from collections.abc import Mapping
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from typing import Any
 
@@ -159,7 +160,8 @@ def load_package(
     entry, access = entry or entry_from_package(package, "folder"), access or Access()
     pretrained = read_backbones(package, access)
     num_elements = _count_elements(package, pretrained)
-    with torch.random.fork_rng(devices=[]):  # do not change the caller's random state
+    # The caller's random state must not change.
+    with torch.random.fork_rng(devices=[]), _skip_random_init() if pretrained else nullcontext():
         model = _build_from_package(package, entry, overrides, num_elements)
     model.cache_dir = access.cache_dir
     model._weights_file = package.root.absolute() / "model.safetensors"
@@ -268,6 +270,13 @@ def _build_from_package(
         preprocess=Preprocess.from_record(read_package_framing(config)),
         package=replace(package, config=config, weights=b"", golden=b""),
     )
+
+
+def _skip_random_init() -> AbstractContextManager[Any]:
+    """Return a context for building a backbone, whose random weights take longer than its file."""
+    from components.layers.pretrained.backbone import SkipRandomInit
+
+    return SkipRandomInit()
 
 
 def _count_elements(package: Package, pretrained: Mapping[str, Tensor]) -> int:

@@ -98,7 +98,7 @@ def load_backbone(
     file_keys = set(state)
     options |= {"pretrained": True, "pretrained_cfg_overlay": {"state_dict": state}}
     problem = f"{weights}: not the weights of timm's '{name}'"
-    with prefix_errors(problem, RuntimeError), _SkipRandomInit():  # if a shape differs
+    with prefix_errors(problem, RuntimeError), SkipRandomInit():  # if a shape differs
         backbone: Any = _create_model(name, layers, options)
     # timm loads features non-strictly: tensors missing from the file would stay random
     missing = [key for key in backbone.model.state_dict() if key not in file_keys]
@@ -285,7 +285,7 @@ def _create_whole_model(name: str, options: dict[str, Any]) -> nn.Module:
         return timm.create_model(name, **options)
 
 
-class _SkipRandomInit(TorchFunctionMode):
+class SkipRandomInit(TorchFunctionMode):
     """Leaves parameters at 0 that a file will fill; drawing them takes longer than reading it."""
 
     def __torch_function__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
