@@ -102,11 +102,9 @@ def _run_stages(model: Any, inputs: Mapping[str, Tensor]) -> dict[str, Tensor]:
         if "poses" in scaled:
             outputs = {"": model(Batch(poses=scaled["poses"]))}
         elif "frames" in scaled:
-            first_frame = scaled["frames"][:, 0]
-            outputs = {
-                "": model.predict(first_frame),
-                "forecast": model.forecast(scaled["frames"], 2),
-            }
+            outputs = {"": model.predict(scaled["frames"][:, 0])}
+            if _is_verified(model, "forecast"):
+                outputs["forecast"] = model.forecast(scaled["frames"], 2)
         elif not hasattr(model, "infer"):
             outputs = {"": model.predict(scaled["driving"])}
         else:
