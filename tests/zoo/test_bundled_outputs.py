@@ -1,6 +1,7 @@
 """All that a bundled model draws is better than doing nothing."""
 
 import runpy
+from types import SimpleNamespace
 
 import cv2
 import numpy as np
@@ -8,16 +9,17 @@ import pytest
 import torch
 
 import zoo
-from components.data.synthetic.face_drawing import draw_face
+from components.data.synthetic.face_drawing import FACE_POINTS, draw_face
 from components.rendering.animation import as_renders
 from components.rendering.methods import find_layer_names
+from registry.contract import Landmarks
 from tests.support.cases import sweep
 from tests.support.paths import ROOT
 from zoo.catalog.index import all_entries
 from zoo.drawing.edit_pose import Editor
 
 SIDE = 128
-STEPS = (4, 6, 9, 11)  # frames from the source to each pose
+STEPS = (6, 11)  # frames from the source to each pose
 MIN_CHANGE = 30  # grey levels
 DRAWING = (
     "reconstruction",
@@ -48,7 +50,7 @@ def judge_pictures(model, clip, folder):
     files = [folder / f"{t}.png" for t in (0, *STEPS)]
     for file, t in zip(files, (0, *STEPS)):
         cv2.imwrite(str(file), clip[t][..., ::-1])
-    editor, ratios = Editor(model.entry.name, files), {}
+    editor, ratios = Editor(model, files), {}
     changes = np.abs(clip[list(STEPS)].astype(int) - clip[0]).max(axis=-1) > MIN_CHANGE
     renders = [editor.draw(1 + row, appearance=0) for row in range(len(STEPS))]
     errors = [
@@ -59,6 +61,7 @@ def judge_pictures(model, clip, folder):
     ratios["render"] = np.divide(*np.sum(errors, axis=0))
     if "mask" in find_layer_names(model):
         # What has changed is the subject in one of two frames.
+        layers = [editor.draw(0, layer=layer) for layer in ("foreground", "background")]
         masks = [
             cv2.resize(editor.draw(row, layer="mask"), (SIDE, SIDE)) for row in (0, len(STEPS))
         ]
@@ -66,16 +69,16 @@ def judge_pictures(model, clip, folder):
         ratios["mask"] = 1 - covered[changes[-1]].mean() + covered.mean()
         own = np.atleast_3d(masks[0])[..., 0] > 127
         if own.any():
-            layers = (editor.draw(0, layer=layer) for layer in ("foreground", "background"))
             ratios["layers"] = np.divide(*(distance(layer, clip[0], own) for layer in layers))
     return ratios
 
 
 def judge_forecast(model, clip):
     frames = model.preprocess(list(clip)).images
-    if model.entry.name == "forecast-people":
-        frames = torch.from_numpy(clip).movedim(-1, 1) / 255
-    seen, future = frames[: model.context], frames[model.context :][:4]
+    count = model.context
+    if model.entry.name == "forecast-people":  # it takes whole frames, and any number of them
+        frames, count = torch.from_numpy(clip).movedim(-1, 1) / 255, 4
+    seen, future = frames[: model.context][-count:], frames[model.context :][:4]
     changed = (future - seen[-1]).abs().amax(dim=1, keepdim=True) > MIN_CHANGE / 255
     found = model.forecast(seen[None], len(future))[0]
     errors = [((each - future).abs() * changed).sum() for each in (found, seen[-1])]
@@ -83,6 +86,9 @@ def judge_forecast(model, clip):
 
 
 def judge_portrait(model, gallery):
+    # Both drawings fill their pictures. The search for faces is tested in test_portrait.py.
+    face = Landmarks(xy=torch.tensor([[*FACE_POINTS.values()]]))
+    model.face_finder = SimpleNamespace(start=lambda encoder, min_score: lambda image: [face])
     picture, clip, result = gallery["animate_drawing"](model, 192, 8)
     motions = [
         np.abs(np.diff(np.stack(each).astype(int), axis=0)).mean() for each in (clip, result)

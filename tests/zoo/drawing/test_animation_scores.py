@@ -14,6 +14,7 @@ from registry.contract import Batch, Outputs
 from registry.errors import ConfigError
 from tests.support.paths import ROOT
 from zoo.cli import main
+from zoo.tracking.evaluation.judge import Judge
 
 JUDGE, SIDE, STEP = "named-rodent-v2", 128, 6
 
@@ -28,6 +29,21 @@ def write_folder(folder, frames):
 def mouse():
     scene = Scene((7, 0), (SIDE, SIDE), 1, (44, 44), (1, 1), [3], "black", "plain")
     return scene.render(0).image
+
+
+@pytest.fixture(autouse=True, scope="module")
+def shared_judgements():
+    """Let each judge search a picture once, since most tests show it the same three."""
+    predict, found = Judge._predict, {}
+
+    def predict_once(judge, image):
+        if (key := (judge._ref, image.shape, image.tobytes())) not in found:
+            found[key] = predict(judge, image)
+        return found[key]
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Judge, "_predict", predict_once)
+        yield
 
 
 @pytest.fixture

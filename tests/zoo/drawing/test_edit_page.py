@@ -55,6 +55,7 @@ def show():
 def small_previews(monkeypatch):
     monkeypatch.setattr(edit_page, "PREVIEW_SIDE", PREVIEW_SIDE)
     monkeypatch.setattr("zoo.drawing.parts.motions.landmark_spline.SLIT_SIZE", 96)  # for speed
+    monkeypatch.setattr("zoo.drawing.patterns.SEARCH_SIDE", 40)  # enough to continue a plain wall
 
 
 def test_a_drag_is_previewed_small_and_saved_at_full_size_before_its_preview(show, person):

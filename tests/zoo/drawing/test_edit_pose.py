@@ -109,6 +109,8 @@ def test_frames_that_are_not_square_keep_their_aspect_ratio(clip, tmp_path):
             assert (content.any(axis=1).sum(), content.any(axis=0).sum()) == shape
     assert main(["forecast", "forecast-puppets", str(wide), "--out", gif, "--frames", "1"]) == 0
     assert Image.open(io.BytesIO(Path(gif).read_bytes())).size == (512 + 6, 256 + 6)  # with border
+    for file in sorted(wide.iterdir())[2:]:  # only a forecast needs ten frames
+        file.unlink()
     words = ["animate", MODEL, str(tall), str(wide), "--out", gif]
     for options, size in (([], (64, 96)), (["--side-by-side"], (64 + 192 + 64, 96))):
         assert main([*words, *options]) == 0

@@ -76,6 +76,7 @@ def model(monkeypatch):
     monkeypatch.setitem(registry.ENCODERS.module_dict, "encoders/test/patches", Patches)
     node = dict(registry.load_config("flow_portraits")["model"])
     node["face_finder"] = {"type": "detectors/test/shirt"}
+    node["head_finder"] = None  # only the default face finder asks it
     node["encoder"] = {"type": "encoders/test/patches"}
     node["max_turn"] = 10.0  # these features say nothing about a turn
     return zoo.Model.from_pipeline(

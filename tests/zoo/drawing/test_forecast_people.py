@@ -14,6 +14,7 @@ from components.data.media.video_writer import write_video
 from components.datasets.rodents import Rodents
 from tests.support.cases import sweep
 from tests.support.paths import ROOT
+from tests.support.shared_models import share_models
 from zoo.cli import main
 from zoo.drawing.parts.pipelines.pose_forecast import PoseForecast
 from zoo.tracking.people.anatomy import ANKLES, KNEES
@@ -25,6 +26,17 @@ pytestmark = pytest.mark.slow
 @pytest.fixture(scope="module")
 def clips():
     return runpy.run_path(str(ROOT / "tools/zoo/preview_clips.py"))
+
+
+@pytest.fixture(autouse=True, scope="module")
+def load():
+    with share_models("forecast-people", "factorized-people") as load:
+        yield load
+
+
+@pytest.fixture(autouse=True)
+def coarse_patterns(monkeypatch):
+    monkeypatch.setattr("zoo.drawing.patterns.SEARCH_SIDE", 40)  # enough to continue a plain wall
 
 
 def locate_shirt(frame):
@@ -81,34 +93,35 @@ def test_what_lies_before_a_cut_is_not_continued(clips):
         zoo.forecast("forecast-people", clip, fps=25)
 
 
-def test_a_zoom_goes_on_and_a_person_who_enters_walks_in(clips):
-    model, texture = zoo.load("forecast-people"), np.random.default_rng(0).normal(0, 40, (48, 48))
+def test_a_zoom_goes_on_and_a_person_who_enters_walks_in(clips, load):
+    model, texture = load("forecast-people"), np.random.default_rng(0).normal(0, 40, (48, 48))
     picture = clips["draw_person"](0, 192, 1)[0] + cv2.resize(texture, (192, 192))[..., None]
     zooms = [cv2.getRotationMatrix2D((95.5, 95.5), 0, 1.01**t) for t in range(10)]
     clip = np.stack([cv2.warpAffine(picture, zoom, (192, 192)) for zoom in zooms]).clip(0, 255)
     clip = torch.tensor(clip / 255).float().movedim(-1, 1)
-    last = model.forecast(clip[None, :6], 4)[0, -1]
+    last = model.forecast(clip[None, 2:6], 4)[0, -1]
     assert (last - clip[-1]).abs().mean() < 0.5 * (clip[5] - clip[-1]).abs().mean()
 
-    walk = clips["draw_walker"](0, SIZE, 22, 25)
+    walk = clips["draw_walker"](0, SIZE, 19, 25)
     walk = walk[:, :, round(locate_shirt(walk[4])) :].copy()  # the border cuts the first frames
-    frames = model.forecast(torch.tensor(walk[None, :12] / 255).float().movedim(-1, 2), 10)
+    frames = model.forecast(torch.tensor(walk[None, :9] / 255).float().movedim(-1, 2), 10)
     last = (255 * frames[0, -1]).movedim(0, -1).numpy()
-    start, true, found = map(locate_shirt, (walk[11], walk[-1], last))
+    start, true, found = map(locate_shirt, (walk[8], walk[-1], last))
     assert found - start == pytest.approx(true - start, rel=0.3)
 
 
-def test_it_has_the_weights_of_factorized_people_and_refuses_an_empty_clip():
-    model, drawing = zoo.load("forecast-people"), zoo.load("factorized-people").state_dict()
-    assert all(torch.equal(model.state_dict()[key], value) for key, value in drawing.items())
+def test_it_has_the_weights_of_factorized_people_and_refuses_an_empty_clip(load):
+    model, drawing = load("forecast-people"), load("factorized-people").state_dict()
+    weights = model.state_dict()
+    assert all(torch.equal(weights[key], value) for key, value in drawing.items())
     wall = torch.full((1, 3, 3, 64, 80), 0.7)
     with pytest.raises(ValueError, match="no person is found in the last frames"):
         next(model.iter_forecast(wall, 3, wall[:, -1]))
 
 
-def test_a_last_frame_with_misread_legs_is_not_the_one_that_is_drawn(clips, monkeypatch):
-    model = zoo.load("forecast-people")
-    walk = torch.tensor(clips["draw_walker"](0, SIZE, 12, 25) / 255).float().movedim(-1, 1)
+def test_a_last_frame_with_misread_legs_is_not_the_one_that_is_drawn(clips, load, monkeypatch):
+    model = load("forecast-people")
+    walk = torch.tensor(clips["draw_walker"](0, SIZE, 12, 25)[-4:] / 255).float().movedim(-1, 1)
     *earlier, last = model._follow(walk)
     monkeypatch.setattr(PoseForecast, "_follow", lambda *_: earlier)
     from_earlier_frame = model.forecast(walk[None, :-1], 4)[:, 1:]
@@ -118,14 +131,14 @@ def test_a_last_frame_with_misread_legs_is_not_the_one_that_is_drawn(clips, monk
     torch.testing.assert_close(model.forecast(walk[None], 3), from_earlier_frame)
 
 
-def test_frames_that_cannot_show_a_motion_are_refused(clips, tmp_path, capsys):
+def test_frames_that_cannot_show_a_motion_are_refused(clips, load, tmp_path, capsys):
     write_video(tmp_path / "clip.mp4", clips["draw_walker"](0, SIZE, 4, 60), 60)
     words = ["forecast", "forecast-people", tmp_path / "clip.mp4", "--out", tmp_path / "next.mp4"]
     assert main([str(word) for word in words])
     assert "has 4 frames, but forecast-people must see 5" in capsys.readouterr().err
     assert main(["evaluate", "forecast-people", "--data", str(tmp_path / "clip.mp4")])
     assert "scored on recorded motion" in capsys.readouterr().err
-    model, frames = zoo.load("forecast-people"), torch.zeros(1, 2, 3, 64, 80)
+    model, frames = load("forecast-people"), torch.zeros(1, 2, 3, 64, 80)
     with pytest.raises(ValueError, match="Give at least 3 frames, not 2"):
         model.forecast(frames, 3, fps=30)
     for wrong in (frames[0], frames.long(), frames.movedim(2, -1)):

@@ -28,7 +28,7 @@ COMMANDS = {
 @pytest.fixture
 def run(tmp_path, monkeypatch, capsys):
     def run(command, image):
-        for t in range(12):
+        for t in range(10 if command == "forecast" else 2):
             image.save(f"clip/{t}.png")
         assert main(COMMANDS[command].split()) == 0
         return capsys.readouterr().err

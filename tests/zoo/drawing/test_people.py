@@ -3,6 +3,7 @@
 import re
 import runpy
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 
 import cv2
@@ -15,6 +16,7 @@ from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from registry.findings import KeypointZooWarning
 from tests.support.paths import ROOT
+from tests.support.shared_models import share_models
 from zoo.cli import main
 from zoo.drawing.animate import animate
 from zoo.drawing.bodies import limits
@@ -30,12 +32,18 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture(scope="module")
 def draw_person():
-    return runpy.run_path(str(ROOT / "tools/zoo/preview_clips.py"))["draw_person"]
+    return cache(runpy.run_path(str(ROOT / "tools/zoo/preview_clips.py"))["draw_person"])
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(autouse=True, scope="module")
 def model():
-    return zoo.load(NAME)
+    with share_models(NAME) as load:
+        yield load(NAME)
+
+
+@pytest.fixture(autouse=True)
+def coarse_patterns(monkeypatch):
+    monkeypatch.setattr("zoo.drawing.patterns.SEARCH_SIDE", 40)  # enough to continue a plain wall
 
 
 @pytest.fixture
@@ -124,7 +132,7 @@ def test_corrected_poses_drive_a_cut_out_that_stays_transparent(photo, model):
 
 def test_inputs_without_a_person_are_refused(photo, capsys):
     cv2.imwrite("wall.png", wall := np.full_like(photo, 200))
-    write_video("wall.mp4", [wall] * 3, 10)
+    write_video("wall.mp4", [wall] * 2, 10)
     assert main(["swap", NAME, "photo.png", "wall.png", "--out", "out.png"])
     assert "no person is found in 'wall.png'" in capsys.readouterr().err
     assert main(["animate", NAME, "photo.png", "wall.mp4", "--out", "out.mp4"])

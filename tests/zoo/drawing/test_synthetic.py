@@ -16,8 +16,8 @@ from zoo.drawing.edit_pose import Editor
 
 MODEL = "factorized-puppets"
 COMMANDS = {
-    "animate.mp4": ["animate", MODEL, "clip/00.png", "clip"],
-    "animate.gif": ["animate", MODEL, "clip/00.png", "clip", "--side-by-side"],
+    "animate.mp4": ["animate", MODEL, "clip/00.png", "short"],
+    "animate.gif": ["animate", MODEL, "clip/00.png", "short", "--side-by-side"],
     "forecast.mp4": ["forecast", "forecast-puppets", "clip", "--frames", "1"],
     "edit.png": ["edit", MODEL, "clip/00.png", "--move", "0:1,1"],
     "swap.png": ["swap", MODEL, "clip/00.png", "clip/05.png"],
@@ -27,10 +27,11 @@ COMMANDS = {
 @pytest.fixture
 def clip(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "clip").mkdir()
     puppets = Puppets(clips=1, frames_per_clip=10)
-    for t in range(10):
-        cv2.imwrite(f"clip/{t:02d}.png", puppets.image(t))
+    for folder, count in (("clip", 10), ("short", 2)):
+        (tmp_path / folder).mkdir()
+        for t in range(count):
+            cv2.imwrite(f"{folder}/{t:02d}.png", puppets.image(t))
 
 
 def read_comment(file):

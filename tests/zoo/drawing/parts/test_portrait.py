@@ -1,5 +1,7 @@
 """A drawn portrait is animated by a drawn clip, so the true result can be drawn too."""
 
+from functools import cache
+
 import cv2
 import numpy as np
 import pytest
@@ -14,6 +16,7 @@ from components.motions.dis_flow import DisFlow
 from components.ops.image import windows
 from registry import load_config
 from tests.support.pretrained import DINOV2_SMALL, hub_file_or_skip
+from tests.support.shared_models import load_remembering
 from tests.support.tiny.component_arguments import BACKBONE
 from zoo.cli import main
 from zoo.drawing.animate import animate
@@ -38,8 +41,13 @@ def texture(seed, height, width):
     return (170 + 250 * noise).clip(0, 255).astype(np.uint8)
 
 
+@cache
+def draw_on_black_and_white(side, **arguments):
+    return [draw_face(side, backdrop=(v,) * 3, **arguments).astype(float) for v in (0, 255)]
+
+
 def paste(ground, left, top, side, **arguments):
-    black, white = (draw_face(side, backdrop=(v,) * 3, **arguments).astype(float) for v in (0, 255))
+    black, white = draw_on_black_and_white(side, **arguments)
     box = ground[top : top + side, left : left + side]
     box[:] = (black + (white - black) / 255 * box).round().clip(0, 255)
     return ground
@@ -71,7 +79,7 @@ def region(x, y, across, down):
 @pytest.fixture(scope="module")
 def model():
     hub_file_or_skip(DINOV2_SMALL)
-    return zoo.load("flow-portraits")
+    return load_remembering("flow-portraits")
 
 
 @pytest.fixture(scope="module")
@@ -159,19 +167,20 @@ def test_a_config_without_training_becomes_a_run_unless_a_part_needs_it(
     monkeypatch.setattr("zoo.drawing.portrait.feature_matching.NUM_STEPS", 2)  # random features
     encoder = {"type": "encoders/pretrained", **BACKBONE}
     config, run = tmp_path / "mine.py", tmp_path / "run"
-    text = "_base_ = 'flow_portraits.py'\nmodel = dict(encoder={}, flow=dict(patch_size=6))"
-    config.write_text(text.format(encoder | {"frozen": False}))
+    text = "_base_ = 'flow_portraits.py'\nmodel = dict(encoder={}, flow=dict(patch_size=6), {})"
+    config.write_text(text.format(encoder | {"frozen": False}, "head_finder=None"))
     assert main(["train", str(config), "--work-dir", str(run)]) == 2
     assert "would stay as it was initialised" in capsys.readouterr().err
-    config.write_text(text.format(encoder))
+    config.write_text(text.format(encoder, ""))
     assert main(["train", str(config), "--work-dir", str(run)]) == 0
-    assert zoo.load(run).flow.patch_size == 6
+    model = zoo.load(run)
+    assert model.flow.patch_size == 6
     assert main(["publish", str(run), "--license", "mit", "--out", str(tmp_path / "package")]) == 0
     assert zoo.load(tmp_path / "package").flow.patch_size == 6
     assert main(["export", str(run), "--format", "onnx", "--out", str(tmp_path / "a.onnx")])
     assert "an exported graph cannot hold" in capsys.readouterr().err
     with pytest.raises(ValueError, match="Leave out --absolute"):
-        zoo.load(run).animator(torch.rand(3, 32, 32))
+        model.animator(torch.rand(3, 32, 32))
 
 
 def test_the_bundled_model_is_its_config():
