@@ -35,8 +35,10 @@ def compute_golden(
     image_size = preprocess["image_size"]
     inputs = _make_inputs(model, image_size or 64)
     outputs = {f"output.{k}": v for k, v in _run_stages(model, inputs).items()}
-    landmarks = probe_landmarks(model, image_size)
-    flops = _count_flops(model, image_size) if hasattr(model, "predict") else None
+    if hasattr(model, "predict"):
+        landmarks, flops = _probe_with_flops(model, image_size)
+    else:
+        landmarks, flops = probe_landmarks(model, image_size), None
     golden = {**{f"input.{k}": v for k, v in inputs.items()}, **outputs}
     if prepare is not None and preprocess.get("crop") is None and "poses" not in inputs:
         photo = next(iter(inputs.values())).flatten(0, -4)[0, :, :21, :29].permute(1, 2, 0)
@@ -45,8 +47,8 @@ def compute_golden(
     return golden, landmarks, flops
 
 
-def _count_flops(model: Any, image_size: ImageSize | None) -> int | None:
-    """Return the FLOPs of one prediction; None if the model computes next to nothing for it."""
+def _probe_with_flops(model: Any, image_size: ImageSize | None) -> tuple[Any, int | None]:
+    """Return the landmarks of a grey image, and their FLOPs unless these are next to none."""
     from torch.utils.flop_counter import FlopCounterMode
 
     # The counter fails if a module takes or returns a view of a trainable parameter, such as an
@@ -56,12 +58,12 @@ def _count_flops(model: Any, image_size: ImageSize | None) -> int | None:
         parameter.requires_grad_(False)
     try:
         with FlopCounterMode(display=False) as counter:
-            probe_landmarks(model, image_size)
+            landmarks = probe_landmarks(model, image_size)
     finally:
         for parameter in trainable:
             parameter.requires_grad_(True)
     flops = int(counter.get_total_flops())
-    return flops if flops >= MIN_FLOPS else None
+    return landmarks, flops if flops >= MIN_FLOPS else None
 
 
 def _subsample(value: Tensor) -> Tensor:
