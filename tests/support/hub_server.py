@@ -65,6 +65,11 @@ def front_matter(card: str) -> dict:
     return found
 
 
+def large_files(files: dict[str, File]) -> list[str]:
+    """Return the sha256 of those files of a commit that Git does not store itself."""
+    return sorted({file.oid for file in files.values() if file.lfs})
+
+
 class Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
@@ -213,7 +218,7 @@ class Handler(BaseHTTPRequestHandler):
                 row["oid"] = git_hash(file.oid.encode())  # of the pointer, on the real one
                 row["lfs"] = {"oid": file.oid, "size": file.size, "pointerSize": 134}
                 if self.hub.xet:
-                    row["xetHash"] = self.hub.xet.hash(file.oid)
+                    row["xetHash"] = self.hub.xet.hash(file.oid, large_files(files))
             rows.append(row)
         return 200, rows, {}
 
@@ -247,8 +252,7 @@ class Handler(BaseHTTPRequestHandler):
             url = self.hub.xet.for_upload()
         else:
             repo = self.repo(repo_id, content=True)
-            files = repo.commits[self.at(repo, revision)].values()
-            url = self.hub.xet.for_download([file.oid for file in files if file.lfs])
+            url = self.hub.xet.for_download(large_files(repo.commits[self.at(repo, revision)]))
         grant = {"casUrl": url, "accessToken": "xet-token", "exp": int(time.time()) + 3600}
         names = "X-Xet-Cas-Url", "X-Xet-Access-Token", "X-Xet-Token-Expiration"
         return 200, grant, dict(zip(names, grant.values()))
@@ -308,7 +312,8 @@ class Handler(BaseHTTPRequestHandler):
             headers |= {"X-Linked-Etag": f'"{file.oid}"', "X-Linked-Size": file.size}
             if self.hub.xet:
                 route = f"{self.hub.url}/api/models/{repo_id}/xet-read-token/{oid}"
-                headers |= {"X-Xet-Hash": self.hub.xet.hash(file.oid), "X-Xet-Refresh-Route": route}
+                xet_hash = self.hub.xet.hash(file.oid, large_files(repo.commits[oid]))
+                headers |= {"X-Xet-Hash": xet_hash, "X-Xet-Refresh-Route": route}
             return 302, {}, {**headers, "Location": f"{self.hub.other}/_lfs/{file.oid}"}
         return 200, (self.hub.folder / file.oid).read_bytes(), {**headers, "ETag": f'"{file.oid}"'}
 

@@ -26,18 +26,26 @@ class XetStore:
         self.root.mkdir()
         self.hashes: dict[str, str] = {}  # sha256 -> Xet hash
         self.uploads: list[Path] = []
+        self.originals: dict[tuple[str, ...], Path] = {}  # sha256 of its files -> store
 
-    def hash(self, oid: str) -> str:
-        """Return the Xet hash of a stored file."""
+    def hash(self, oid: str, beside: list[str]) -> str:
+        """Return the Xet hash of a stored file, which is one of the large files of a commit."""
         if oid not in self.hashes:
-            (self.hashes[oid],) = self._run("hash", "", self.files / oid)
+            self.store(beside)
         return self.hashes[oid]
+
+    def store(self, oids: list[str]) -> Path:
+        """Return a store of these files that no client opens, and note their hashes."""
+        if (key := tuple(oids)) not in self.originals:
+            folder = Path(tempfile.mkdtemp(dir=self.root))
+            hashes = self._run("upload", folder, *(self.files / oid for oid in oids))
+            self.hashes.update(zip(oids, hashes, strict=True))
+            self.originals[key] = folder
+        return self.originals[key]
 
     def for_download(self, oids: list[str]) -> str:
         """Return the endpoint of a new store that holds these files."""
-        folder = tempfile.mkdtemp(dir=self.root)
-        self._run("upload", folder, *(self.files / oid for oid in oids))
-        return f"local://{folder}"
+        return f"local://{self._copy(self.store(oids))}"
 
     def for_upload(self) -> str:
         """Return the endpoint of a new, empty store."""
@@ -50,10 +58,12 @@ class XetStore:
             for shard in folder.rglob("*.mdb"):
                 if xet_hash := dict(shard_files(shard.read_bytes())).get(oid):
                     # the client may still have its store open
-                    copy = shutil.copytree(folder, Path(tempfile.mkdtemp(dir=self.root), "store"))
-                    self._run("download", copy, self.files / oid, xet_hash)
+                    self._run("download", self._copy(folder), self.files / oid, xet_hash)
                     self.hashes[oid] = xet_hash
                     return
+
+    def _copy(self, store: Path) -> Path:
+        return shutil.copytree(store, Path(tempfile.mkdtemp(dir=self.root), "store"))
 
     def _run(self, *args: object) -> list[str]:
         env = {key: value for key, value in os.environ.items() if not key.startswith("HF_")}
@@ -88,11 +98,9 @@ def main(action: str, folder: str, *args: str) -> list[str]:
         with hf_xet.XetSession().new_file_download_group(**store) as group:
             group.start_download_file(hf_xet.XetFileInfo(xet_hash), path)
         return [xet_hash]
-    if action == "upload":
-        with hf_xet.XetSession().new_upload_commit(**store) as commit:
-            uploads = [commit.start_upload_file(path) for path in args]
-        return [upload.result().xet_info.hash for upload in uploads]
-    return [file.hash for file in hf_xet.hash_files(list(args))]
+    with hf_xet.XetSession().new_upload_commit(**store) as commit:
+        uploads = [commit.start_upload_file(path) for path in args]
+    return [upload.result().xet_info.hash for upload in uploads]
 
 
 if __name__ == "__main__":
