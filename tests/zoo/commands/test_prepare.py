@@ -142,7 +142,7 @@ def test_clips_of_one_name_are_not_confused(tmp_path, monkeypatch, capsys):
 
     for day in ("monday", "tuesday"):
         write_video(tmp_path / day / "cam.mp4", [animal(floor(), *walk(t)) for t in range(20)], 25)
-    args = ("prepare", "video", "--out", "set", "--workers", 0)
+    args = ("prepare", "video", "--out", "set", "--workers", 0, "--finder", "motion")
     assert run_cli(capsys, *args, "monday/cam.mp4")[0] == 0
     code, _, err = run_cli(capsys, *args, "tuesday/cam.mp4")
     assert code == 2

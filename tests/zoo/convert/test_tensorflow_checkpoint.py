@@ -234,15 +234,16 @@ def test_an_index_with_a_bit_of_any_byte_flipped(tmp_path):
 def test_data_with_any_bit_flipped_or_cut_off(tmp_path):
     data = b"".join(array.tobytes() for array in ARRAYS.values())
     below = sum(array.nbytes for name, array in ARRAYS.items() if below_model(name))
+    index = table(pairs_of())
     for at in range(8 * below):
         damaged = bytearray(data)
         damaged[at // 8] ^= 1 << at % 8
         assert "its checksum is wrong. Copy or download it again." in refused(
-            write(tmp_path, data=bytes(damaged))
+            write(tmp_path, index, bytes(damaged))
         )
     for size in range(below):
         assert re.search(
-            "the file is truncated|tensors overlap", refused(write(tmp_path, data=data[:size]))
+            "the file is truncated|tensors overlap", refused(write(tmp_path, index, data[:size]))
         )
 
 

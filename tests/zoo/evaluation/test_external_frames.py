@@ -14,18 +14,17 @@ FEW = {"evaluate.max_items": 2}
 @pytest.mark.slow
 def test_a_forecast_that_repeats_the_last_frame(tmp_path):
     folder = tmp_path / "theirs"
-    assert score_frames("forecast_puppets", folder, FEW) == []
+    short = {**FEW, "data.test.length": 13, "width": 4}  # ten frames are seen
+    assert score_frames("forecast_puppets", folder, short) == []
     items = sorted(folder.glob("**/seen"))
     assert [len(list(item.iterdir())) for item in items] == [10, 10]
-    with pytest.raises(
-        ConfigError, match=r"drawn must hold 30 images of 64 x 64 pixels, and has 0"
-    ):
-        score_frames("forecast_puppets", folder, FEW)
+    with pytest.raises(ConfigError, match=r"drawn must hold 3 images of 64 x 64 pixels, and has 0"):
+        score_frames("forecast_puppets", folder, short)
     for item in items:
         (item.parent / "drawn").mkdir()
-        for i in range(30):
+        for i in range(3):
             shutil.copy(item / "0009.png", item.parent / "drawn" / f"{i:02d}.png")
-    rows = {row["protocol"]: row for row in score_frames("forecast_puppets", folder, FEW)}
+    rows = {row["protocol"]: row for row in score_frames("forecast_puppets", folder, short)}
     assert list(rows) == ["psnr", "ssim"]  # landmarks are nobody's here
     for row in rows.values():
         assert row["value"] == pytest.approx(row["baselines"]["copy_last"])

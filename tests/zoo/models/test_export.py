@@ -56,6 +56,10 @@ SMALL = {
         "model.decoder.depth": 2,
     },
     "imm_puppets": {"width": 4},
+    "imm_puppets+shallow": {
+        "width": 4,
+        "model.encoder": dict(type="encoders/light_unet", num_landmarks=16, width=4, levels=1),
+    },
     "hourglass_puppets": {"width": 8, "model.encoder.depth": 1},
     "dve_puppets": {"num_landmarks": 8},
     "lorenz_puppets": {"width": 8},
@@ -107,6 +111,9 @@ def exported(tmp_path_factory):
     return once
 
 
+load_program = cache(torch.export.load)  # no test changes an exported file
+
+
 def run(path, *batch):
     """What the library of a file's format makes of it."""
     if path.suffix == ".onnx":
@@ -114,7 +121,7 @@ def run(path, *batch):
         names = [node.name for node in session.get_inputs()]
         arrays = dict(zip(names, (images.numpy() for images in batch)))
         return [torch.from_numpy(array) for array in session.run(None, arrays)]
-    return torch.export.load(path).module()(*batch)
+    return load_program(path).module()(*batch)
 
 
 def note(path):
@@ -202,7 +209,7 @@ def test_an_onnx_file_names_its_tensors_and_its_batch(exported):
 @pytest.mark.slow
 def test_a_detector_holds_no_more_than_it_needs(exported):
     path, _ = exported("keypointgan_puppets", "torch_export")
-    held = sum(value.numel() for value in torch.export.load(path).state_dict.values())
+    held = sum(value.numel() for value in load_program(path).state_dict.values())
     model = small("keypointgan_puppets")
     parts = (model.encoder, model.bottleneck)
     assert held == sum(v.numel() for part in parts for v in part.state_dict().values())
@@ -210,7 +217,7 @@ def test_a_detector_holds_no_more_than_it_needs(exported):
 
 @pytest.mark.slow
 def test_the_model_stays_as_it_was(tmp_path):
-    model = copy.deepcopy(small("imm_puppets")).half().train()
+    model = copy.deepcopy(small("imm_puppets+shallow")).half().train()
     before = {key: value.clone() for key, value in model.state_dict().items()}
     model.preprocess, model.keypoints = SimpleNamespace(image_size=SIZE), {"names": ["nose"]}
     actual = export(model, tmp_path / "new" / "model.pt2", "torch_export")  # compared on puppets

@@ -18,6 +18,7 @@ from components.data.media.transparency import find_background, warn_of_video_al
 from registry.framing import stated_framing
 from registry.io import checkpoint
 from registry.io.run_record import read_framing
+from registry.training import runner
 from tests.support.journey.recordings import as_video, make_frames
 from zoo.cli.app import main
 from zoo.drawing.edit_pose import Editor
@@ -28,6 +29,13 @@ from zoo.package.schema import parse_config
 WIDTH, HEIGHT = 48, 24
 OBLONG = (32, 16)
 QUICK = {"train.iterations": 1, "train.batch_size": 2, "train.amp": False, "train.panels_every": 0}
+SHALLOW = {
+    "factorized_video": {"model.encoder.encoder.levels": 1},
+    "factorized_video_warp": {"model.encoder.levels": 1, "motion_width": 4},
+    "fomm_video": {"model.encoder.depth": 1, "model.motion.depth": 1, "model.decoder.blocks": 1},
+}
+
+pytestmark = pytest.mark.usefixtures("short_summaries")
 
 
 @pytest.fixture(autouse=True)
@@ -49,8 +57,9 @@ def write_frames(folder="clips", hidden=None, size=(WIDTH, HEIGHT)):
 
 def train(options, config="factorized_video"):
     defaults = {"data.train.root": "clips", "image_size": 32, "width": 4}
-    defaults["train.measure_images"] = False
-    return registry.train(registry.load_config(config, QUICK | defaults | options), "run")
+    defaults |= {"num_landmarks": 4, "train.measure_images": False, "train.ema": None}
+    cfg = registry.load_config(config, QUICK | defaults | SHALLOW[config] | options)
+    return runner.train(cfg, Path("run"), trial_step=False)
 
 
 def run(text):
@@ -108,7 +117,7 @@ def test_run_package_and_export_have_the_crop_and_padding_of_training(size, caps
 @pytest.mark.parametrize(("fit", "size"), [("pad", OBLONG), ("crop", 32)])
 def test_a_model_keeps_the_fit_of_a_prepared_set_that_is_gone(fit, size):
     write_frames()
-    run(f"prepare video clips --out set --size 48 --fit {fit} --set autocrop=False")
+    run(f"prepare video clips --out set --size 48 --fit {fit} --set autocrop=False --workers 0")
     learned = train({"data.train.root": "set", "image_size": size}).datasets("train").image(0)
     shutil.move("set", "elsewhere")
     run("publish run --license mit")
@@ -123,7 +132,7 @@ def test_a_model_keeps_the_fit_of_a_prepared_set_that_is_gone(fit, size):
 @pytest.mark.slow
 def test_a_prepared_set_ignores_fit_and_says_so(capsys):
     write_frames()
-    run("prepare video clips --out set --size 32 --set autocrop=False")
+    run("prepare video clips --out set --size 32 --set autocrop=False --workers 0")
     train({"data.train.root": "set", "data.train.fit": "pad"})
     assert "data.train.fit=pad has no effect" in capsys.readouterr().err
     model = zoo.load("run")
@@ -237,7 +246,7 @@ def test_an_earlier_run_does_not_take_the_fit_of_its_test_set():
 @pytest.mark.slow
 def test_a_prepared_set_has_the_background_of_its_originals():
     write_frames(hidden=(0, 200, 0))
-    run("prepare video clips --out set --size 32 --set autocrop=False")
+    run("prepare video clips --out set --size 32 --set autocrop=False --workers 0")
     dataset = registry.build({"type": "datasets/frames", "root": "set", "image_size": 32})
     np.testing.assert_allclose(dataset.image(0)[0, 0], (0, 200, 0), atol=2)
     assert dataset.describe_framing() == {"fit": "stretch", "background": [0, 200, 0]}

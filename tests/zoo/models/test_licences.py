@@ -3,6 +3,7 @@
 import pytest
 
 import zoo
+from tests.support.zoo_packages import loadable_package
 from zoo.errors import PublishRefusedError
 from zoo.models.publishing.licences import choose_license
 
@@ -39,7 +40,7 @@ def test_an_unnamed_licence_is_the_inherited_one_and_an_own_text_gets_a_warning(
 
 @pytest.mark.slow
 def test_saving_a_loaded_model_keeps_its_terms(tmp_path):
-    model = zoo.load("keypointgan-puppets")
+    model = zoo.load(loadable_package(tmp_path / "tiny"))
     first = zoo.save(model, tmp_path / "first", name="first", license="cc-by-sa-4.0")
     with pytest.raises(PublishRefusedError, match=r"--license cc-by-sa-4\.0"):
         zoo.save(zoo.load(first), tmp_path / "second", name="second", license="mit")

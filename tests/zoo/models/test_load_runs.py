@@ -83,7 +83,7 @@ def test_a_run_and_its_package_are_alike(run, cfg, pipelines, tmp_path):
     assert (mine.preprocess, mine.keypoints) == (reference.preprocess, reference.keypoints)
     assert mine.state_dict().keys() == reference.state_dict().keys()
     assert mine.prior is None  # a critic: no finished model runs it
-    assert all(torch.equal(v, reference.state_dict()[k]) for k, v in mine.state_dict().items())
+    torch.testing.assert_close(mine.state_dict(), reference.state_dict(), rtol=0, atol=0)
     assert mine.package is None
     for key in ("task", "architecture", "weights"):
         assert getattr(mine.entry, key) == getattr(reference.entry, key)
@@ -196,7 +196,8 @@ def test_the_config_of_another_model_is_refused_by_its_first_difference(run, cfg
 
 @pytest.mark.slow
 def test_an_entry_is_scored_by_the_config_it_was_trained_with():
-    options = {"data.test.clips": 2, "evaluate.max_items": 8, "data.fit.clips": 4}
+    options = {"data.test.clips": 2, "evaluate.max_items": 8, "data.fit.clips": 2}
+    options["evaluate.fit_items"] = 40
     rows = score("factorized-puppets", options=options)
     assert rows[0]["selection"] == "factorized-puppets"
     shipped = zoo.info("factorized-puppets").config["training"]["config"]

@@ -184,12 +184,16 @@ def test_who_asks_for_unpublished_weights_is_told_what_to_do():
 
 
 @pytest.mark.slow
-def test_the_untrained_model_is_that_of_its_config():
+def test_the_untrained_model_is_that_of_its_config(monkeypatch):
+    narrow = {"width": 4, "image_size": 32}  # the published model is slow to initialise
+    entry = index.find_entry("factorized-bbc-10")
+    entry = entry._replace(options={**entry.options, **narrow})
+    monkeypatch.setitem(index._builtin_index().entries, entry.name, entry)
     torch.manual_seed(3)
     state = torch.get_rng_state()
     untrained = zoo.build("factorized-bbc-10")
     torch.set_rng_state(state)
-    cfg = load_config(ROOT / "configs" / "factorized_bbc.py", {"num_landmarks": 10})
+    cfg = load_config(ROOT / "configs" / "factorized_bbc.py", {"num_landmarks": 10, **narrow})
     expected = build_model(cfg, to_fill=True)
     assert same(untrained, expected)
     assert not untrained.training

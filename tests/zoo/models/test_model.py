@@ -69,11 +69,12 @@ def test_build_uses_the_namespace():
 
 @pytest.mark.slow
 def test_a_regression_inherits_the_backbone_of_its_model(tmp_path):
-    options = {"model.encoder.encoder.name": "resnet10t", "model.encoder.encoder.weights": "timm"}
+    options = {"model.encoder.encoder.name": "test_resnet", "model.encoder.encoder.weights": "timm"}
+    options |= {"image_size": 32, "width": 4}
     inner_cfg = timm_config(options)
     pipeline = build_model(inner_cfg, to_fill=True)
     inner = zoo.load(zoo.save(pipeline, tmp_path / "a", name="a", license="mit", cfg=inner_cfg))
-    name = "timm/resnet10t.c3_in1k"  # timm's model card states Apache 2.0
+    name = "timm/test_resnet.r160_in1k"  # timm's model card states Apache 2.0
     part = "image_pipeline.encoder.encoder"
     expected = [{"part": part, "name": name, "license": "apache-2.0", "hub_id": name}]
     assert nested_backbones("image_pipeline", None, inner_cfg) == expected

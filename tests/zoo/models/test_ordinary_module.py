@@ -79,12 +79,19 @@ def test_it_draws_in_float16():
 @pytest.mark.filterwarnings("ignore:::torch")
 @pytest.mark.parametrize("strict", sweep([False, True], slow=[True]))
 def test_it_compiles_and_exports_as_one_graph(strict):
-    model, images = load("factorized-puppets")
+    torch.manual_seed(0)
+    # One level has all kinds of operations, and the time of tracing grows with their number.
+    encoder = {"type": "encoders/light_unet", "num_landmarks": 16, "levels": 1}
+    model = zoo.build("factorized-puppets", overrides={"encoder.encoder": encoder})
+    for weights in model.parameters():
+        nn.init.normal_(weights, std=0.2)
+    images = model.preprocess([PUPPET]).images
     model.to(memory_format=torch.contiguous_format)
     file = io.BytesIO()
     torch.export.save(torch.export.export(model, (images.flip(-1),), strict=strict), file)
     file.seek(0)
     expected = model.predict(images).landmarks.xy
+    assert (model(images.flip(-1)) - expected).abs().max() > 0.01  # the image matters
     assert_close(torch.export.load(file).module()(images), expected)
     assert_close(torch.compile(model, backend="aot_eager", fullgraph=True)(images), expected)
     encoder = torch.export.export(model.encoder, (images,), strict=strict).module()

@@ -210,13 +210,14 @@ def test_nothing_of_this_machine_is_in_it(finished, package):
 @pytest.mark.slow
 def test_the_preview_is_three_frames_and_small(finished, tmp_path):
     work = shutil.copytree(finished, tmp_path / finished.name)
-    noise = np.random.default_rng(0).integers(0, 256, (4, 160, 480, 3), np.uint8)
+    noise = np.random.default_rng(0).integers(0, 256, (3, 120, 360, 3), np.uint8)
     write_gif(work / "held_out.gif", noise, fps=12)
     package = package_run.package_run(work, tmp_path / "package", license="apache-2.0")
     data = (package / "assets/preview.png").read_bytes()
     assert len(data) <= 100_000  # of noise: shrunk until it fits
     with Image.open(io.BytesIO(data)) as image:
-        assert image.width == pytest.approx(image.height, rel=0.02)  # 480 x (3 x 160)
+        assert image.width == pytest.approx(image.height, rel=0.02)  # 360 x (3 x 120)
+        assert image.width < 360
     assert "assets/preview.png" in (package / "README.md").read_text()
 
 

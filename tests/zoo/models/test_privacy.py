@@ -4,10 +4,8 @@ import json
 import re
 from pathlib import Path
 
-import huggingface_hub as hf
 import pytest
 import torch
-from huggingface_hub import constants
 from PIL import Image, PngImagePlugin
 
 import zoo
@@ -15,9 +13,7 @@ from registry import load_config
 from registry.build import build_model
 from registry.io import checkpoint
 from registry.io.run_record import RunRecord
-from tests.support.hub_endpoint import use_endpoint
-from tests.support.hub_server import serve
-from tests.support.hub_state import ALICE
+from tests.support.hub_endpoint import serve_to_alice
 from tests.support.paths import ROOT
 from zoo.cli import main
 from zoo.errors import PublishRefusedError
@@ -43,7 +39,8 @@ SCORE = {
 def run(tmp_path_factory):
     """The checkpoint of a run in which all that can have a name is called john_roe."""
     folder = tmp_path_factory.mktemp("runs") / "john_roe"
-    cfg = load_config("factorized_puppets", {"width": 2, "image_size": 32, "train.iterations": 1})
+    small = {"width": 2, "image_size": 32, "model.encoder.encoder.levels": 1}
+    cfg = load_config("factorized_puppets", {**small, "train.iterations": 1})
     cfg["data"] |= {
         "train": {**FRAMES, "root": "john_roe.mp4", "include": ["john_roe"], "split": "john_roe"},
         "fit": {**FRAMES, "root": r"C:\john_roe", "annotations": "../john_roe/labels.csv"},
@@ -129,18 +126,9 @@ def test_the_keys_of_a_table_and_a_needed_path_are_private(tmp_path):
 
 @pytest.fixture(scope="module")
 def hub(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("hub")
-    with serve(folder / "hub", xet=False) as hub, pytest.MonkeyPatch.context() as patch:
-        use_endpoint(patch, hub.url)
-        patch.setattr(constants, "HF_HUB_CACHE", str(folder / "cache"))
-        patch.setattr(constants, "HF_HUB_OFFLINE", False)
-        patch.setattr(constants, "HF_HUB_DISABLE_TELEMETRY", True)
-        patch.setenv("NO_PROXY", "*")
-        patch.setenv("HF_TOKEN", ALICE)
-        hf.close_session()
+    with serve_to_alice(tmp_path_factory.mktemp("hub")) as hub:
         hub.create("alice/open", private=False)
         yield hub
-        hf.close_session()
 
 
 @pytest.mark.parametrize(

@@ -6,18 +6,20 @@ from pathlib import Path
 
 import pytest
 import torch
+from huggingface_hub import snapshot_download
 
 import zoo
-from tests.support.hub_server import serve
-from tests.support.hub_state import ALICE
-from tests.support.hub_worker import Worker
+from tests.support.hub_endpoint import serve_to_alice
 from tests.support.paths import ROOT
 from tests.zoo.models.test_package_run import finished as finished
 from zoo.cli import main
-from zoo.errors import IntegrityError
+from zoo.errors import IntegrityError, UnknownEntryError
 from zoo.models.publishing.model_card.card import render_usage
 
-pytestmark = pytest.mark.slow
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.filterwarnings("ignore:Use 'content=:DeprecationWarning"),  # of the Hub's client
+]
 
 [ENTRY] = zoo.list("named-rodent-v2")
 
@@ -45,57 +47,51 @@ def read(folder):
 
 @pytest.fixture(scope="module")
 def hub(tmp_path_factory):
-    with serve(tmp_path_factory.mktemp("server") / "hub") as server:
+    with serve_to_alice(tmp_path_factory.mktemp("server")) as server:
         yield server
 
 
-@pytest.fixture(scope="module")
-def client(hub, tmp_path_factory):
-    with Worker(hub.url, tmp_path_factory.mktemp("client"), HF_TOKEN=ALICE) as worker:
-        yield worker
-
-
-PUSH_LOADED = "tests.zoo.models.test_publish.push_loaded"
-
-
-@pytest.mark.parametrize(("function", "name"), [(PUSH_LOADED, "My_Model"), ("zoo.push", "run")])
-def test_python_publishes_what_the_command_does(hub, client, finished, tmp_path, function, name):
+@pytest.mark.parametrize(("push", "name"), [(push_loaded, "My_Model"), (zoo.push, "run")])
+def test_python_publishes_what_the_command_does(hub, finished, tmp_path, push, name):
     words = [str(finished), f"alice/{name}", "--license", "mit", "--out", str(tmp_path / "out")]
     assert main(["publish", *words, "--dry-run"]) == 0
-    result = client(function, finished, name, license="mit", private=False)
-    assert (result["repo_id"], result["visibility"]) == (f"alice/{name}", "public")
-    snapshot = Path(client("huggingface_hub.snapshot_download", f"alice/{name}"))
+    result = push(finished, name, license="mit", private=False)
+    assert (result.repo_id, result.visibility) == (f"alice/{name}", "public")
+    snapshot = Path(snapshot_download(f"alice/{name}"))
     assert read(snapshot) == read(tmp_path / "out")
     assert (snapshot / "assets/preview.png").is_file()
     torch.testing.assert_close(zoo.load(snapshot).state_dict(), zoo.load(finished).state_dict())
 
 
-def test_a_licence_is_inherited_but_never_guessed(client, finished):
-    for source, license in ((finished, "unknown"), (ENTRY.folder, "apache-2.0")):
-        assert client(PUSH_LOADED, source, f"alice/{license}")["visibility"] == "private"
-        snapshot = client("huggingface_hub.snapshot_download", f"alice/{license}")
+def test_a_licence_is_inherited_but_never_guessed(hub, finished):
+    [bundled] = zoo.list("factorized-puppets")
+    for source, license in ((finished, "unknown"), (bundled.folder, "apache-2.0")):
+        assert push_loaded(source, f"alice/{license}").visibility == "private"
+        snapshot = snapshot_download(f"alice/{license}")
         assert zoo.info(snapshot).entry.license == license
 
 
-def test_a_card_loads_the_repository_that_it_is_pushed_to(client, finished, tmp_path):
+def test_a_card_loads_the_repository_that_it_is_pushed_to(hub, finished, tmp_path):
     folder = zoo.save(zoo.load(finished), tmp_path / "package", name="mine", license="mit")
     for repo_id, former in (("alice/first", "dir:."), ("alice/mirror", "alice/first")):
-        assert client("zoo.push", folder, repo_id)["changed"]
-        assert not client("zoo.push", folder, repo_id)["changed"]
-        folder = Path(client("huggingface_hub.snapshot_download", repo_id))
+        assert zoo.push(folder, repo_id).changed
+        assert not zoo.push(folder, repo_id).changed
+        folder = Path(snapshot_download(repo_id))
         card = read(folder)[2]
         assert f'zoo.load("hf:{repo_id}")\n' in card
         assert former not in card
         assert zoo.verify(folder).ok
-    assert "takes no license" in client.fail("zoo.push", folder, "alice/x", license="mit").text
+    with pytest.raises(TypeError, match="takes no license"):
+        zoo.push(folder, "alice/x", license="mit")
 
 
-def test_the_card_of_a_bundled_model_loads_its_copy(client):
-    client("zoo.push", f"dir:{ENTRY.folder}", "alice/copy")
-    card = read(Path(client("huggingface_hub.snapshot_download", "alice/copy")))[2]
+def test_the_card_of_a_bundled_model_loads_its_copy(hub):
+    zoo.push(f"dir:{ENTRY.folder}", "alice/copy")
+    card = read(Path(snapshot_download("alice/copy")))[2]
     assert 'zoo.load("hf:alice/copy")' in card
     assert f'("{ENTRY.name}"' not in card
-    assert "there is no folder" in client.fail("zoo.push", "typo", "alice/x", license="mit").text
+    with pytest.raises(UnknownEntryError, match="there is no folder"):
+        zoo.push("typo", "alice/x", license="mit")
 
 
 def test_a_card_says_that_a_model_of_crops_finds_its_subject():

@@ -19,6 +19,7 @@ from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
 from tests.support.tiny.component_arguments import CENTERNET, ENSEMBLE, EXAMPLES
 from tests.support.tiny.discovery import BACKBONE
+from zoo.drawing.portrait import feature_matching
 from zoo.errors import IntegrityError, PublishRefusedError, UnknownEntryError, WeightsMismatchError
 from zoo.models import load as load_module
 from zoo.models import metadata, preprocess
@@ -64,15 +65,21 @@ def config(name):
         encoder = {"type": "encoders/pretrained", **BACKBONE}
         options = {"model.encoder": encoder, "model.min_score": 2, "model.head_finder": None}
         return load_config(name, {"image_size": 64, **options})
-    if name in ("instance_detector", "discovery_student"):
+    if name == "instance_detector":
         return load_config(name, {"image_size": 64})
+    if name == "discovery_student":
+        return load_config(name, {"image_size": 64, "model.encoder.name": "test_efficientnet"})
     if name == "finetuning":  # keypoint-zoo fit derives it
         return finetuning_config(config("named_features"), load_recipe(None, {}))
-    if name.endswith("_people"):
-        return small(CONFIGS / f"{name}.py")
     if name == "named_features":
         return load_config(name, {"image_size": 64, "model.encoder.backbone": BACKBONE})
-    return load_config(CONFIGS / f"{name}.py")
+    if name == "fomm_puppets_flow":
+        shallow = {"model.encoder.depth": 2, "model.motion.depth": 2, "model.decoder.blocks": 1}
+        return load_config(name, {"width": 4, **shallow})
+    cfg = small(CONFIGS / f"{name}.py")
+    if name.endswith("_people"):
+        cfg["model"]["instance_detector"]["encoder"]["name"] = "test_resnet"
+    return cfg
 
 
 def shaken(cfg, seed=0):
@@ -108,7 +115,8 @@ def test_every_kind_of_pipeline_is_saved_here():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", SAVED)
-def test_a_package_rebuilds_the_trained_model_bit_for_bit(name, tmp_path):
+def test_a_package_rebuilds_the_trained_model_bit_for_bit(name, tmp_path, monkeypatch):
+    monkeypatch.setattr(feature_matching, "NUM_STEPS", 2)  # of each search for a portrait's face
     cfg = config(name)
     trained = shaken(cfg)
     folder = save_module.save(
@@ -119,9 +127,9 @@ def test_a_package_rebuilds_the_trained_model_bit_for_bit(name, tmp_path):
     size = 32 if name.startswith("head") else 64
     for mine, reference in zip(outputs(again, size), outputs(trained, size)):
         assert torch.equal(mine, reference)
-    own = trained.state_dict()
-    assert all(torch.equal(value, own[key]) for key, value in again.state_dict().items())
-    left_out = {key.split(".")[0] for key in own if key not in again.state_dict()}
+    own, loaded = trained.state_dict(), again.state_dict()
+    assert all(torch.equal(value, own[key]) for key, value in loaded.items())
+    left_out = {key.split(".")[0] for key in own if key not in loaded}
     assert left_out <= {"prior", "prior_image_critic", "image_critic", "teacher"}
     report = zoo.verify(folder, deep=True)
     assert report.ok, report.problems

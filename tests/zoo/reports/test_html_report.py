@@ -18,6 +18,8 @@ from zoo.cli.web_server import create_server
 from zoo.reports.html_pages import write_tables
 from zoo.reports.html_report import diagnose, report
 
+pytestmark = pytest.mark.usefixtures("short_summaries")
+
 
 def row(protocol, value, baselines=None, **extra):
     return {
@@ -64,17 +66,25 @@ def test_useless_landmarks_are_reported():
     assert [*diagnose([], [healthy])] == ["Every landmark moves with the foreground."]
 
 
+@pytest.fixture(scope="module")
+def entry_page(tmp_path_factory):
+    file = tmp_path_factory.mktemp("entry") / "entry.html"
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("zoo.evaluation.label_free_scores.MAX_FRAMES", 6)
+        assert main(["report", "keypointgan-puppets", "--out", str(file)]) == 0
+    return file
+
+
 @pytest.mark.slow
-def test_the_page_of_a_run_and_of_an_entry(tmp_path, monkeypatch, capsys):
+def test_the_page_of_a_run_and_of_an_entry(entry_page, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("zoo.evaluation.label_free_scores.MAX_FRAMES", 24)
+    monkeypatch.setattr("zoo.evaluation.label_free_scores.MAX_FRAMES", 6)
     words = ["train", str(write_config(tmp_path)), "--work-dir", "run<1>", "--cfg-options"]
     assert main([*words, "train.iterations=2", "data.test.frames_per_clip=6"]) == 0
     assert main(["report", "run<1>"]) == 0
-    assert main(["report", "keypointgan-puppets", "--out", "entry.html"]) == 0
     for file, title, num_images in (
         (tmp_path / "run<1>" / "report.html", "run&lt;1&gt;", 4),
-        (tmp_path / "entry.html", "keypointgan-puppets", 1),
+        (entry_page, "keypointgan-puppets", 1),
     ):
         text = file.read_text()
         assert f"<h1>{title}</h1>" in text
@@ -86,10 +96,8 @@ def test_the_page_of_a_run_and_of_an_entry(tmp_path, monkeypatch, capsys):
 
 
 @pytest.mark.slow
-def test_a_phone_shows_a_picture_and_each_score_in_plain_words(tmp_path, monkeypatch):
-    monkeypatch.setattr("zoo.evaluation.label_free_scores.MAX_FRAMES", 6)
-    file, _ = report("keypointgan-puppets", tmp_path / "report.html")
-    with opened(create_server(file, lambda *_: None)) as page:
+def test_a_phone_shows_a_picture_and_each_score_in_plain_words(entry_page):
+    with opened(create_server(entry_page, lambda *_: None)) as page:
         page.set_viewport_size({"width": PHONE, "height": 700})
         finding = page.inner_text("li >> nth=0")
         assert finding.startswith("The mean keypoint error is 2.779 % of the image's side, ")

@@ -16,10 +16,10 @@ from zoo.reports.leaderboard import (
 DATA = """
 image_size = 64
 data = dict(
-    fit=dict(type="datasets/puppets", image_size=image_size, clips=9),
+    fit=dict(type="datasets/puppets", image_size=image_size, clips=3),
     test=dict(type="datasets/puppets", split="test", image_size=image_size, clips=2),
 )
-evaluate = dict(fit_items=60, max_items=6, metrics=dict(
+evaluate = dict(fit_items=36, max_items=6, metrics=dict(
     regression=dict(type="metrics/regression"), mask=dict(type="metrics/mask_iou")))
 """
 MODELS = ("factorized-puppets", "keypointgan-puppets")

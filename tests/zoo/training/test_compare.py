@@ -105,6 +105,7 @@ def read_settings(comparison, *keys):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("bare_runs")
 def test_given_settings_are_kept(tmp_path):
     config = write_config(tmp_path, text=SHORTEST)  # it has two steps
     grid = {"train.iterations": np.arange(2, 4)}
@@ -120,6 +121,7 @@ def test_given_settings_are_kept(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("bare_runs")
 def test_all_seeds_get_the_same_length_under_a_changing_load(tmp_path, monkeypatch):
     step_times = iter([20, 30, 60])
     monkeypatch.setattr(budget, "_measure_step_time", lambda *_: next(step_times))
@@ -241,6 +243,7 @@ def test_what_a_run_starts_from_is_trained_within_its_time(tmp_path, monkeypatch
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("bare_runs")
 def test_the_seeds_of_a_grid_get_one_length_and_each_config_its_own(tmp_path, monkeypatch):
     step_times = iter([20, 60])
     monkeypatch.setattr(budget, "_measure_step_time", lambda *_: next(step_times))

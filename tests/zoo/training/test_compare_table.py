@@ -24,12 +24,14 @@ from zoo.training.comparison.table_scores import collect_table
 
 NARROW = ["width=4", "image_size=32", "train.batch_size=2", "data.workers=0"]
 NARROW += ["losses.perceptual.weights=random", "losses.perceptual.width=4"]
+NARROW += ["model.encoder.stem_width=2", "model.appearance_encoder.features=8"]
+NARROW += ["losses.perceptual.taps=('conv1_2','input')", "losses.perceptual.tap_weights=(1.0,1.0)"]
 
 # The command, with the last two rows of the table. It leaves out the trial steps, the timing and
 # the pictures, which take longer than these runs, and which another test has.
 TWO_ROWS = """
 import sys
-from components.hooks.summary import Summary
+from components.hooks import panels, summary
 from registry.training.trial import preflight
 from zoo.cli import main
 from zoo.reports import paper_tables
@@ -40,7 +42,8 @@ tables = paper_tables.read_tables()
 del tables["factorized 2"]["rows"][:-2]
 paper_tables.read_tables = lambda: tables
 preflight.dry_run = rehearsal.dry_run = runs.dry_run = lambda *_: []
-Summary.check_data = Summary.conclude = lambda *_: ""
+summary.Summary.check_data = summary.Summary.conclude = lambda *_: ""
+summary.draw_training_images = panels.Panels.after_train_iter = lambda *_, **__: None
 execution.score_without_labels = lambda *_: []
 cost.time_steps = lambda *_: 1.0
 rehearsal.PANELS_EVERY = 2

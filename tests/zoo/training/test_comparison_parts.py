@@ -16,7 +16,7 @@ from registry import build, load_config
 from registry.config.init_from import flatten
 from registry.errors import ConfigError
 from registry.migrations.folders import migrate_sweep_plan
-from tests.support.runs import CONFIG, write_config
+from tests.support.runs import SHORTEST, write_config
 from zoo.reports.paired_differences import FRAME_SCORES_FILE, difference_table, find_differences
 from zoo.training.compare import PAPER_CONFIGS
 from zoo.training.comparison import budget
@@ -226,13 +226,15 @@ def test_differences_are_paired_by_frame_and_seed(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("bare_runs")
 def test_equal_first_stages_are_trained_once_within_the_budget(tmp_path, monkeypatch):
     """The configs say 16 steps and then 8, and the budget has 12 steps of 0.1 seconds."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("zoo.training.comparison.execution.score_without_labels", lambda *_: [])
     monkeypatch.setattr(budget, "_measure_step_time", lambda cfg, _: 100 * cfg["train"]["lr"])
-    write_config(tmp_path, text=CONFIG + 'train["lr"] = 1e-3\n')
-    text = CONFIG.replace("iterations=16", 'init=dict(pipeline="tiny"), iterations=8')
+    write_config(tmp_path, text=SHORTEST.replace("iterations=2", "iterations=16"))
+    text = SHORTEST.replace("iterations=2", 'init=dict(pipeline="tiny"), iterations=8')
+    error = {"type": "metrics/keypoint_error", "landmarks": [0, 1, 2], "keypoints": [0, 1, 2]}
+    text += f"evaluate['metrics'] = dict(direct={error})\n"  # it has a score for each frame
     write_config(tmp_path, "later.py", text)
 
     def read_lengths(found):
@@ -252,7 +254,7 @@ def test_equal_first_stages_are_trained_once_within_the_budget(tmp_path, monkeyp
 def test_a_comparison_without_test_data_says_how_to_get_scores(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("zoo.training.comparison.execution.score_without_labels", lambda *_: [])
-    write_config(tmp_path, text=CONFIG + 'del data["test"]\n')
+    write_config(tmp_path, text=SHORTEST + 'del data["test"]\n')
     found = zoo.compare("tiny.py", options={"train.iterations": 1})
     assert "has no data.test. To get them, give --data and --labels" in found.format()
 

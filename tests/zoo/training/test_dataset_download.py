@@ -219,11 +219,12 @@ def test_two_ranks_download_once_however_long_it_takes(server):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("short_summaries")
 def test_the_command_and_the_function_fetch_and_train(server, capsys):
     simple_h36m.write(Path("all_activities"), last=8)
     server.files[FILE] = pack("all_activities")
     words = ["train", "keypointgan_h36m_regressor", "--cfg-options", "width=2", "data.workers=0"]
-    words += ["train.batch_size=2", "train.iterations=1"]
+    words += ["image_size=32", "train.batch_size=2", "train.iterations=1"]
     assert main(words) == 2
     assert "--download" in capsys.readouterr().err
     assert not server.requests
@@ -235,6 +236,8 @@ def test_the_command_and_the_function_fetch_and_train(server, capsys):
     options = {
         "width": 2,
         "critic_width": 2,
+        "image_size": 32,
+        "model.prior.critic.scales": 1,
         "losses.perceptual": None,  # which would download VGG
         "losses.pixel": {"type": "losses/pixel"},
         "data.workers": 0,

@@ -18,7 +18,7 @@ pytestmark = pytest.mark.slow
 
 CONFIG = "keypointgan_h36m_regressor"
 ENTRY = "keypointgan-h36m-regressor"
-NARROW = {"width": 2}
+NARROW = {"width": 2, "image_size": 32}
 RUN = Path("work_dirs/keypointgan_h36m")
 
 
@@ -38,11 +38,13 @@ def regressor():
     return model
 
 
-def test_a_run_starts_from_it_and_resumes_without_it(regressor):
+def test_a_run_starts_from_it_and_resumes_without_it(regressor, monkeypatch):
+    monkeypatch.setattr("components.hooks.summary.Summary.conclude", lambda *_: "")  # no pictures
     simple_h36m.write(Path("data/simple_h36m"), last=8)
     words = ["train", RUN.name, "--resume", "--cfg-options", "width=2", "critic_width=2"]
     words += ["losses.perceptual=None", "losses.pixel={'type': 'losses/pixel'}", "data.workers=0"]
     words += ["train.batch_size=2", "train.measure_images=false", "evaluate.max_items=6"]
+    words += ["image_size=32", "model.prior.critic.scales=1"]
     init = [f"train.init.bottleneck={ENTRY}", f"train.init.reference_bottleneck={ENTRY}:bottleneck"]
     assert main([*words, *init, "train.iterations=1"]) == 0
     assert main(["pull", ENTRY, "--uninstall"]) == 0

@@ -26,6 +26,7 @@ def few_figures(monkeypatch):
     monkeypatch.setattr(rehearsal, "SCORED_FRAMES_PER_CLIP", 4)
     monkeypatch.setattr(rehearsal, "PRIOR_POSES", 16)
     monkeypatch.setattr(verdict, "NUM_IMAGES", verdict.MIN_IMAGES)
+    monkeypatch.setattr("registry.training.trial.dry_run.NUM_CHECKED_PAIRS", 2)
 
 
 @pytest.mark.parametrize(("name", "total"), [("keypointgan_h36m", 16), ("factorized_bbc", 128)])
@@ -87,8 +88,12 @@ def test_it_runs_in_a_folder_of_its_own(name, has_clip, tmp_path, monkeypatch, c
     monkeypatch.chdir(tmp_path)
     frames = np.random.default_rng(0).integers(256, size=(8, 48, 64, 3), dtype=np.uint8)
     write_video(tmp_path / "clip.mp4", list(frames), 25)
-    options = ["width=4", "image_size=96", "train.iterations=2", "train.batch_size=2"]
-    options += [*["critic_width=4"] * (not has_clip), "data.workers=0"]
+    options = ["width=4", "train.iterations=2", "train.batch_size=2"]
+    if has_clip:
+        options += ["image_size=96"]
+    else:  # a critic of one scale takes smaller images
+        options += ["image_size=32", "critic_width=4", "model.prior.critic.scales=1"]
+    options += ["data.workers=0"]
     options += ["losses.perceptual.weights=random", "losses.perceptual.width=4"]
     assert not main(
         ["train", name, "--rehearse", *["clip.mp4"] * has_clip, "--cfg-options", *options]
