@@ -160,10 +160,20 @@ def median_image(images: Array) -> Array:
     Shapes:
         (T, ...) uint8 -> (...) uint8
     """
-    # a radix sort is faster than `np.median`
-    ordered = np.sort(images.reshape(len(images), -1).T.copy(), kind="stable")
-    total = ordered[:, (len(images) - 1) // 2].astype(np.uint16) + ordered[:, len(images) // 2]
-    return np.asarray(total // 2, np.uint8).reshape(images.shape[1:])
+    images = np.ascontiguousarray(images)
+    lower = _select(images, (len(images) - 1) // 2)
+    upper = lower if len(images) % 2 else _select(images, len(images) // 2)
+    return np.asarray(lower + (upper - lower) // 2, np.uint8)
+
+
+def _select(images: Array, rank: int) -> Array:
+    """Return ``np.sort(images, axis=0)[rank]`` of uint8; a bisection is several times faster."""
+    value = np.zeros(images.shape[1:], np.uint8)
+    count_type = np.min_scalar_type(len(images))
+    for bit in (128, 64, 32, 16, 8, 4, 2, 1):
+        num_below = (images < value + bit).view(np.uint8).sum(axis=0, dtype=count_type)
+        value += (num_below <= rank) * np.uint8(bit)
+    return value
 
 
 def masked_median_image(images: Array, is_visible: Array) -> Array:

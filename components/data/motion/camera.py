@@ -36,6 +36,7 @@ MAX_EDGE_CHANGE = 0.2  # of their strength, if they have not moved
 MIN_UNCHANGED_SHARE = 0.4  # of the squares with edges; with more, the camera has not moved
 MAX_STATIC_SHIFT = 0.01  # of the width; a camera that moves less counts as static
 MAX_STATIC_STEP = 0.005  # the same from one frame to the next
+NUM_SHIFT_FRAMES = 20  # that are aligned to the middle one; up to twice as many
 NUM_SCENE_FRAMES = 16
 MAX_SCENE_CHANGE = 0.2  # of the pixels, which may differ from the median of a scene that stays
 STRONG_EDGE_PERCENTILE = 99
@@ -49,7 +50,8 @@ def camera_motion(frames: Array) -> float:
     frames cannot be aligned.
     """
     reference = frames[len(frames) // 2]
-    return typical_shift((reference, frame) for frame in frames[:: max(len(frames) // 20, 1)])
+    compared = frames[:: max(len(frames) // NUM_SHIFT_FRAMES, 1)]
+    return typical_shift((reference, frame) for frame in compared)
 
 
 def keeps_its_scene(frames: Array) -> bool:
