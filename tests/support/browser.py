@@ -7,6 +7,8 @@ import threading
 import pytest
 
 PHONE = 360  # pixels
+# Without a GPU, Chromium would emulate one, which costs more than drawing the pages directly.
+NO_GPU = ("--disable-gpu", "--disable-software-rasterizer")
 
 
 @contextlib.contextmanager
@@ -21,27 +23,34 @@ def opened(server):
 
 @contextlib.contextmanager
 def launched():
-    """Yield a Chromium for `opened_in`, which a file's tests share; `opened` fails meanwhile."""
+    """Yield a window for `opened_in`, which a file's tests share; `opened` fails meanwhile."""
     if (browser := shutil.which("chromium")) is None:
         pytest.skip("no chromium")
     from playwright.sync_api import sync_playwright
 
-    with sync_playwright() as tool:
-        window = tool.chromium.launch(executable_path=browser)
+    with (
+        sync_playwright() as tool,
+        tool.chromium.launch(executable_path=browser, args=NO_GPU) as chromium,
+        chromium.new_context(viewport={"width": 1000, "height": 800}) as window,
+    ):
+        window.set_default_timeout(60_000)
         yield window
-        window.close()
 
 
 @contextlib.contextmanager
 def opened_in(window, server):
     """Yield the page of a server in a browser that is `launched`, with the checks of `opened`."""
     wrong = []
-    with server, window.new_context(viewport={"width": 1000, "height": 800}) as context:
+
+    def note_error(event):
+        wrong.append(str(event.error))
+
+    earlier = window.pages
+    window.on("weberror", note_error)
+    with server:
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         try:
-            context.set_default_timeout(60_000)
-            context.on("weberror", lambda event: wrong.append(str(event.error)))
-            page = context.new_page()
+            page = window.new_page()
             page.goto(server.address)
             yield page
             page.set_viewport_size({"width": PHONE, "height": 700})
@@ -49,6 +58,9 @@ def opened_in(window, server):
             assert wrong == []
         finally:
             server.shutdown()
+            window.remove_listener("weberror", note_error)
+            for tab in {*window.pages} - {*earlier}:
+                tab.close()
 
 
 def locate(page, fractions):

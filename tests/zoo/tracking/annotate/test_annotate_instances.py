@@ -109,9 +109,9 @@ def test_imported_instances_and_those_of_the_set_are_shown_in_one_frame(root, da
 
 
 def test_a_crop_takes_only_one_animal(root, tmp_path):
-    session = AnnotationSession(
-        prepare(root / "labeled-data/cage", tmp_path / "set", "autocrop=true"), NAMES
-    )
+    options = "autocrop=true", "--finder", "motion"
+    data = prepare(root / "labeled-data/cage", tmp_path / "set", *options)
+    session = AnnotationSession(data, NAMES)
     with pytest.raises(ValueError, match=r"has 3 animals.*autocrop=false"):
         label(session, 0, poses(0))
     assert not session.file.exists()

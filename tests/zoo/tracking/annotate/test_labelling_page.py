@@ -15,7 +15,7 @@ from components.data.media.resize import fit_image
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from components.data.store.reader import FrameStore
-from tests.support.browser import opened
+from tests.support.browser import opened_in
 from tests.support.tiny.recordings import animal, floor, walk
 from tests.support.tiny.walking_animal import NAMES, annotated, page_points, truth
 from tests.support.zoo_packages import loadable_package
@@ -88,7 +88,8 @@ def test_points_that_are_added_to_a_labelled_set_are_learned(walk_set, tmp_path)
     rows = [f"clip/{t:06d},{','.join(map(str, np.ravel(truth(t))))}" for t in range(0, 50, 10)]
     file.write_text("\n".join(["file,body_x,body_y,tail_x,tail_y", *rows]))
     args = ["prepare", "video", str(walk_set.with_name("clip.mp4")), "--out", str(data)]
-    assert main([*args, "--workers", "0", "--set", f"annotations={file}"]) == 0
+    args += ["--workers", "0", "--finder", "motion"]
+    assert main([*args, "--set", f"annotations={file}"]) == 0
     assert len(open_labelled(data, None)[1].labelled) == 5
     session = AnnotationSession(data)
     session.set_instances(0, 55, [page_points(session, 0, 55)])
@@ -114,10 +115,10 @@ def test_a_bad_request_gets_a_message_and_saves_nothing(data):
 
 
 @pytest.mark.slow
-def test_the_page_in_a_browser(data):
+def test_the_page_in_a_browser(browser, data):
     """Clicks, then keys alone; at the width of a phone nothing is cut off."""
     session = AnnotationSession(data, NAMES)
-    with opened(create_server(PAGE, session.handle_request)) as page:
+    with opened_in(browser, create_server(PAGE, session.handle_request)) as page:
         page.wait_for_selector("#names button")
         page.wait_for_function("image.src.includes('/detail/')")
         box = page.locator("canvas").bounding_box()
@@ -148,9 +149,9 @@ def test_the_page_in_a_browser(data):
 
 
 @pytest.mark.slow
-def test_a_slow_save_undoes_no_later_click(data):
+def test_a_slow_save_undoes_no_later_click(browser, data):
     session, held = AnnotationSession(data, NAMES), []
-    with opened(create_server(PAGE, session.handle_request)) as page:
+    with opened_in(browser, create_server(PAGE, session.handle_request)) as page:
         page.wait_for_selector("#names button")
         first = session.proposed[0]
         page.route("**/points/*/*", lambda route: held.append(route), times=1)
@@ -164,12 +165,12 @@ def test_a_slow_save_undoes_no_later_click(data):
 
 
 @pytest.mark.slow
-def test_landmarks_that_a_model_has_discovered_are_there_to_click_on(data, tmp_path):
+def test_landmarks_that_a_model_has_discovered_are_there_to_click_on(browser, data, tmp_path):
     package = loadable_package(tmp_path / "tiny")
     model, session = zoo.load(package), AnnotationSession(data, NAMES, 5, str(package))
     assert len(session.proposed) == 5
     clip, t = session.proposed[0]
-    with opened(create_server(PAGE, session.handle_request)) as page:
+    with opened_in(browser, create_server(PAGE, session.handle_request)) as page:
         page.wait_for_selector("#landmark-help:not([hidden])")
         xy = model.predict(model.preprocess(session.data.image(clip, t)).images).landmarks.xy[0]
         for _ in range(2):  # to the second landmark
@@ -181,14 +182,14 @@ def test_landmarks_that_a_model_has_discovered_are_there_to_click_on(data, tmp_p
 
 
 @pytest.mark.slow
-def test_wide_frames_keep_their_aspect_ratio_and_clicks_hit_their_pixels(tmp_path):
+def test_wide_frames_keep_their_aspect_ratio_and_clicks_hit_their_pixels(browser, tmp_path):
     frame = np.full((96, 288, 3), 90, np.uint8)
     cv2.circle(frame, (216, 24), 12, (255, 0, 0), -1)
     write_video(tmp_path / "clip.mp4", [frame] * 4, 25)
     args = ["prepare", "video", str(tmp_path / "clip.mp4"), "--out", str(tmp_path / "set")]
     assert main([*args, "--workers", "0", "--set", "autocrop=false"]) == 0
     session = AnnotationSession(tmp_path / "set", ["disc"])
-    with opened(create_server(PAGE, session.handle_request)) as page:
+    with opened_in(browser, create_server(PAGE, session.handle_request)) as page:
         page.wait_for_selector("#names button")
         canvas = page.locator("canvas")
         box = canvas.bounding_box()
@@ -202,12 +203,12 @@ def test_wide_frames_keep_their_aspect_ratio_and_clicks_hit_their_pixels(tmp_pat
 
 
 @pytest.mark.slow
-def test_the_page_fits_a_laptop_and_leaves_empty_what_was_not_recorded(tmp_path):
+def test_the_page_fits_a_laptop_and_leaves_empty_what_was_not_recorded(browser, tmp_path):
     write_video(tmp_path / "clip.mp4", [np.full((96, 192, 3), (200, 0, 0), np.uint8)] * 4, 25)
     args = ["prepare", "video", str(tmp_path / "clip.mp4"), "--out", str(tmp_path / "set")]
     assert main([*args, "--workers", "0", "--fit", "pad", "--set", "autocrop=false"]) == 0
     session = AnnotationSession(tmp_path / "set", [f"point_{k}" for k in range(40)])
-    with opened(create_server(PAGE, session.handle_request)) as page:
+    with opened_in(browser, create_server(PAGE, session.handle_request)) as page:
         page.set_viewport_size({"width": 1366, "height": 640})  # 768 without the browser's bars
         page.wait_for_selector("#names button")
         assert page.evaluate("document.documentElement.scrollHeight") <= 640
@@ -251,10 +252,10 @@ def test_names_do_not_become_spreadsheet_formulas(walk_set, tmp_path):
 
 
 @pytest.mark.slow
-def test_the_page_marks_the_guesses_that_have_a_low_score(data, monkeypatch):
+def test_the_page_marks_the_guesses_that_have_a_low_score(browser, data, monkeypatch):
     session = AnnotationSession(data, NAMES, 4)
     scores = np.ones((1, len(NAMES)))
     scores[0, 1] = 0.1
     monkeypatch.setattr(session, "_guess", lambda *_: (np.zeros((1, len(NAMES), 2)), scores))
-    with opened(create_server(PAGE, session.handle_request)) as page:
+    with opened_in(browser, create_server(PAGE, session.handle_request)) as page:
         assert NAMES[1] in page.locator("button", has_text="unsure").inner_text()

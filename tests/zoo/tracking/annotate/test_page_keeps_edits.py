@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 from components.data.store.reader import FrameStore
-from tests.support.browser import drag, locate, opened
+from tests.support.browser import drag, locate, opened_in
 from zoo.cli.web_server import create_server
 from zoo.tracking.annotate.serving import PAGE
 from zoo.tracking.annotate.session import AnnotationSession
@@ -69,9 +69,9 @@ def assert_saved(page, session, *points):
 
 
 @pytest.mark.slow
-def test_a_click_does_only_what_it_seems_to(data):
+def test_a_click_does_only_what_it_seems_to(browser, data):
     session = AnnotationSession(data, NAMES, 2)
-    with opened(create_server(PAGE, session.handle_request)) as page:
+    with opened_in(browser, create_server(PAGE, session.handle_request)) as page:
         page.wait_for_selector("#names button")
         for button in "right", "middle":
             page.mouse.click(*locate(page, NOSE), button=button)
@@ -105,7 +105,7 @@ def test_a_click_does_only_what_it_seems_to(data):
 
 
 @pytest.mark.slow
-def test_undecided_and_hidden_points_outlast_a_restart(data):
+def test_undecided_and_hidden_points_outlast_a_restart(browser, data):
     sessions = [AnnotationSession(data, NAMES, 2)]
     sessions[0].set_instances(0, 0, [[NOSE, EAR, TAIL]])
     sessions[0].proposed = [(0, 0), (0, 30)]
@@ -117,7 +117,7 @@ def test_undecided_and_hidden_points_outlast_a_restart(data):
         )
         return {**answer, "matching": True} if path == "/state" else answer
 
-    with opened(create_server(PAGE, handle)) as page:
+    with opened_in(browser, create_server(PAGE, handle)) as page:
         page.wait_for_selector("#names button:has-text('suggested')")
         page.mouse.click(*locate(page, (0.4, 0.8)))
         page.keyboard.press("x")
@@ -142,11 +142,11 @@ def test_undecided_and_hidden_points_outlast_a_restart(data):
 
 
 @pytest.mark.slow
-def test_an_edit_that_does_not_arrive_is_sent_again(data):
+def test_an_edit_that_does_not_arrive_is_sent_again(browser, data):
     session = AnnotationSession(data, NAMES, 0)
     session.set_instances(0, 0, [[NOSE, EAR, TAIL]])
     session.proposed = [(0, 0)]
-    with opened(server := create_server(PAGE, session.handle_request)) as page:
+    with opened_in(browser, server := create_server(PAGE, session.handle_request)) as page:
         page.wait_for_function("image?.src.includes('/detail/')")
         page.route("**/*", lambda route: route.abort())
         drag(page, locate(page, EAR), locate(page, (0.5, 0.75)))
