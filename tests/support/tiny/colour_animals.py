@@ -17,6 +17,14 @@ from zoo.tracking.parts.pipelines.ensemble import Ensemble
 SIDE, NUM_FRAMES = 48.0, 24
 
 
+def average(maps, window):
+    """Return the means of squares, as ``avg_pool2d`` does with a stride of 1, but much faster."""
+    height, width = maps.shape[-2:]
+    padded = F.pad(maps, (window // 2,) * 4)
+    rows = sum(padded[..., top : top + height, :] for top in range(window))
+    return sum(rows[..., left : left + width] for left in range(window)) / window**2
+
+
 class Colours(nn.Module):
     """Logits that rise with the share of a colour in the neighbourhood."""
 
@@ -30,7 +38,7 @@ class Colours(nn.Module):
     def forward(self, images):
         pure = 2 * images[:, self.channels] - images.sum(dim=1, keepdim=True)
         for _ in range(2):
-            pure = F.avg_pool2d(pure.clamp_min(0), self.window, 1, self.window // 2)
+            pure = average(pure.clamp_min(0), self.window)
         return Encoding(maps=self.gain[:, None, None] * F.avg_pool2d(pure, 2) + self.offset)
 
 

@@ -1,9 +1,13 @@
 """A prepared set of one animal that walks, and labels for it as the page would send them."""
 
+from types import SimpleNamespace
+from unittest.mock import patch
+
 from components.data.media.video_writer import write_video
 from tests.support.tiny.recordings import animal, floor, walk
 from zoo.cli import main
 from zoo.tracking.annotate.session import AnnotationSession
+from zoo.tracking.parts.detectors.tracked import Tracked
 
 NAMES = ("body", "tail")
 
@@ -32,5 +36,7 @@ def prepare_walk(folder):
     scene = floor()
     write_video(folder / "clip.mp4", [animal(scene, *walk(t)) for t in range(60)], 25)
     args = ["prepare", "video", str(folder / "clip.mp4"), "--out", str(folder / "set")]
-    assert main([*args, "--workers", "0"]) == 0
+    # DETR takes seconds to say that it does not know this animal.
+    with patch.object(Tracked, "_detector", SimpleNamespace(detect=lambda *_: [])):
+        assert main([*args, "--workers", "0"]) == 0
     return folder / "set"

@@ -40,7 +40,7 @@ from zoo.tracking.parts.pipelines.student import Student
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("short_summaries")]
 
-LENGTH = 40
+LENGTH = 16
 DISCOVERY = {
     **small_student(3, 2),
     "num_landmarks": 3,
@@ -115,7 +115,8 @@ def student(recording, tmp_path_factory):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(distill_module, "load", lambda _: make_teacher(1.25))
         patch.setattr(student_module, "describe_as_part", lambda *_: ({}, {}))
-        options = small_student(1, 250)
+        schedule = (0, 0.2), (5, 1), (40, 1), (70, 0.05)
+        options = {**small_student(1, 70), "train.lr_factors": schedule}
         zoo.distill("teacher", recording[1], out, options=options)
     return out
 
@@ -150,12 +151,14 @@ def test_the_student_does_not_take_the_other_animal(student):
     assert [finding.code for finding in findings] == ["subject_not_seen"]
 
 
+@pytest.mark.usefixtures("short_verdicts")
 def test_a_student_is_adapted_from_its_own_weights(student, recording, tmp_path):
     options = {"train.iterations": 2, "train.lr": 1e-5}
     zoo.distill(student, recording[1], tmp_path, options=options)
     assert_follows(tmp_path, recording[0])
 
 
+@pytest.mark.usefixtures("short_verdicts")
 def test_other_data_are_refused_before_they_change_a_run(student, recording, tmp_path, monkeypatch):
     def interrupt(*_, **__):
         raise KeyboardInterrupt
@@ -204,12 +207,13 @@ def test_a_student_points_the_finder_at_its_subject(recording):
     np.testing.assert_allclose((left + width / 2, top + height / 2), walk(int(frame)), atol=1.5)
 
 
+@pytest.mark.usefixtures("short_verdicts")
 def test_photographs_are_cropped_for_their_teacher(student, recording, tmp_path, monkeypatch):
     monkeypatch.setattr(distill_module, "is_filmed", lambda *_: False)
     teacher = zoo.load(student)
     object.__setattr__(teacher.preprocess, "finder", {"type": "detectors/motion"})
     zoo.save(teacher, tmp_path / "teacher", name="eye", license="mit")
-    clip = save_clip(tmp_path / "clip.mp4", draw(walk, LENGTH))
+    clip = save_clip(tmp_path / "clip.mp4", draw(lambda t: walk(3 * t), LENGTH))
     options = {"train.iterations": 1, "width": 4, "data.fit": None, "data.test": None}
     job = zoo.distill(tmp_path / "teacher", clip, tmp_path / "run", options=options)
     store = FrameStore(job.cfg["data"]["train"]["root"])
@@ -228,6 +232,7 @@ def test_frames_in_a_folder_count_as_a_video_and_photographs_do_not(tmp_path):
     assert not student_module.is_filmed(frames, make_teacher(1.25))
 
 
+@pytest.mark.usefixtures("short_verdicts")
 def test_discovery_teaches_a_student_also_without_the_recording(tmp_path):
     clip, data = prepare(tmp_path, draw(walk, 12))
     clip.unlink()

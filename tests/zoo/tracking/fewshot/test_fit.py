@@ -317,7 +317,7 @@ def test_a_moved_project_is_used_and_resumed(fitted, tmp_path, monkeypatch, caps
 @pytest.mark.slow
 def test_other_images_with_the_same_labels_do_not_pass_for_a_move(fitted, walk_set, tmp_path):
     args = ["prepare", "video", str(walk_set.with_name("clip.mp4")), "--out", str(tmp_path / "set")]
-    assert main([*args, "--workers", "0", "--size", "48"]) == 0
+    assert main([*args, "--workers", "0", "--size", "48", "--finder", "motion"]) == 0
     shutil.copy(fitted.folder.with_name("set") / "points.csv", tmp_path / "set")
     run = shutil.copytree(fitted.folder, tmp_path / "named")
     with pytest.raises(ConfigError, match="the content of DATA has changed"):

@@ -28,6 +28,8 @@ from zoo.tracking.inference.predict_files import predict_to_files
 from zoo.tracking.inference.predictor import Predictor
 from zoo.tracking.parts.detectors.motion import Motion
 
+pytestmark = pytest.mark.usefixtures("still_camera")
+
 FPS, LENGTH = 20, 20
 PATH = np.linspace(20, 140, LENGTH)
 RETURNS = [*np.linspace(20, 70, 18), *[None] * 24, *np.linspace(76, 140, 18)]
@@ -253,8 +255,8 @@ def test_streamed_crops_are_not_held_in_memory(model, monkeypatch):
         tracemalloc.stop()
         return peak
 
-    short = measure_peak(200)
-    assert measure_peak(800) - short < 600 * 10_000  # a compressed crop has over 50 kB
+    short = measure_peak(100)
+    assert measure_peak(300) - short < 200 * 10_000  # a compressed crop has over 50 kB
 
 
 def test_a_hidden_subject_has_no_points_and_its_gap_can_be_filled(model):

@@ -176,8 +176,8 @@ def test_each_recording_has_its_own_table(model, tmp_path):
         (tmp_path / name).parent.mkdir(exist_ok=True)
         write_video(tmp_path / name, np.zeros((frames, 64, 64, 3), np.uint8), 20)
     paths, sets = [str(tmp_path / name) for name in videos], [tmp_path / "one", tmp_path / "two"]
-    assert main(["prepare", "images", str(tmp_path), "--out", str(sets[0])]) == 0
-    assert main(["prepare", "video", *paths, "--out", str(sets[1])]) == 0
+    assert main(["prepare", "images", str(tmp_path), "--out", str(sets[0]), "--workers", "0"]) == 0
+    assert main(["prepare", "video", *paths, "--out", str(sets[1]), "--workers", "0"]) == 0
     expected = {"cam_landmarks.csv": 8, "other_landmarks.csv": 9, "b_cam_landmarks.csv": 12}
     for number, given in enumerate((paths, sets[:1], sets[1:])):
         found = predict_to_files(model, given, tmp_path / f"out_{number}", video=False)

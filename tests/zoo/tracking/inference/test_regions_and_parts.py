@@ -2,6 +2,7 @@
 
 import csv
 import json
+import shutil
 from dataclasses import replace
 from pathlib import Path
 
@@ -51,7 +52,7 @@ def film(path, poses):
     for present in (frame[np.isfinite(frame[:, 0, 0])] for frame in poses):
         image = draw(present, SIZE)
         spines = cv2.polylines(0 * image, list(present.astype(np.int32)), False, [90] * 3, 5)
-        images.append(np.where(image.any(axis=2, keepdims=True), image, spines))
+        images.append(cv2.copyTo(image, image[..., 0] | image[..., 1] | image[..., 2], spines))
     write_video(path, images, 25)
 
 
@@ -61,13 +62,19 @@ def without_detector():
     return model
 
 
+@pytest.fixture(scope="module")
+def clip(tmp_path_factory):
+    film(file := tmp_path_factory.mktemp("rig") / "clip.mp4", truth())
+    return file
+
+
 @pytest.fixture
-def predict(tmp_path, monkeypatch):
+def predict(clip, tmp_path, monkeypatch):
     """Run the command into the folder `out`, beside `clip.mp4` and `rig.yaml`."""
     monkeypatch.chdir(tmp_path)
     models = {"colours": make_model, "plain": without_detector}
     monkeypatch.setattr("zoo.models.load.load", lambda ref, **_: models[ref]())
-    film("clip.mp4", truth())
+    shutil.copy(clip, "clip.mp4")
     Path("rig.yaml").write_text(RIG)
     return lambda words, model="colours": main(["predict", model, *words.split(), "--out", "out"])
 

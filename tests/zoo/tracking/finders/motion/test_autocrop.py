@@ -16,12 +16,14 @@ from components.data.media.images import read_image
 from components.data.media.resize import fit_image
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
+from components.data.motion.background import median_image
 from components.data.motion.camera import estimate_alignment
 from components.data.motion.foreground import estimate_background
 from components.data.store.reader import FrameStore
 from registry.config.loader import load_config
 from registry.data.out_of_distribution import fit_ood_detector
 from tests.support.tiny.recordings import HEIGHT, WIDTH, animal, find_by_motion, floor, walk
+from tests.zoo.tracking.finders.subjects.test_tracked import stand_ins  # noqa: F401
 from zoo.cli import main
 from zoo.tracking.inference.predict import predict
 
@@ -51,6 +53,7 @@ def test_the_crop_follows_one_thing():
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("still_camera")
 def test_the_crop_has_room_for_what_is_too_thin_to_be_seen_in_a_large_image():
     scene, frames, tips = floor(4 * WIDTH, 4 * HEIGHT), [], []
     for t in range(60):
@@ -75,6 +78,7 @@ def test_the_crop_follows_through_frames_picked_from_a_long_recording(resting):
     assert off_centre(crop, lambda t: walk(picked[t])).max() < 0.15
 
 
+@pytest.mark.usefixtures("still_camera")
 def test_parts_that_move_in_turn_are_shown_together_by_a_crop_that_stands_still():
     scene, mouth, eyes = floor(), (120, 140, 32), (118, 40, 12)
     frames = []
@@ -89,6 +93,13 @@ def test_parts_that_move_in_turn_are_shown_together_by_a_crop_that_stands_still(
     for x, y, size in (mouth, eyes):
         assert left <= x - size <= x + size <= left + side
         assert top <= y - 10 <= y + 10 <= top + side
+
+
+@pytest.mark.parametrize("count", [1, 2, 7, 256, 301])
+def test_the_median_of_images_is_rounded_down(count):
+    images = np.random.default_rng(0).integers(0, 256, (count, 6, 8, 3), np.uint8)
+    images[:, 0], images[:, 1] = 0, 255
+    np.testing.assert_array_equal(median_image(images), np.median(images, axis=0).astype(np.uint8))
 
 
 def test_what_slept_most_of_the_time_is_not_background():
@@ -118,6 +129,7 @@ def test_two_things_are_two_clips_until_they_meet():
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("still_camera")
 def test_a_clip_of_one_thing_does_not_show_the_other(tmp_path):
     scene, places = floor(), [((40 + t, 50), (200 - t, 78)) for t in range(80)]
     both = [animal(animal(scene, *a, 8), *b, 8) for a, b in places]
@@ -145,9 +157,9 @@ def test_a_clip_of_one_thing_does_not_show_the_other(tmp_path):
 
 
 def test_two_people_whose_clothes_are_seen_apart_are_two_clips():
-    frames = []
+    scene, frames = floor(), []
     for t in range(100):
-        frames.append(floor())
+        frames.append(scene.copy())
         for number, x in enumerate((40 + 1.5 * t, 200 - 1.5 * t)):
             for top in (15, 42):  # shirt and trousers
                 corner = round(x), 85 * number + top
@@ -161,9 +173,10 @@ def test_two_people_whose_clothes_are_seen_apart_are_two_clips():
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("still_camera")
 def test_a_long_recording_is_read_once_and_costs_under_a_kilobyte_per_frame():
     scene, peaks = floor(120, 90), []
-    for length in (150, 1500):
+    for length in (188, 752):  # which give as many samples for the background
         frames_read = []
 
         def read(length=length, frames_read=frames_read):
@@ -178,10 +191,11 @@ def test_a_long_recording_is_read_once_and_costs_under_a_kilobyte_per_frame():
         finally:
             tracemalloc.stop()
         assert (len(crop.crops), len(frames_read)) == (length, length)
-    assert peaks[1] - peaks[0] < 1000 * 1350
+    assert peaks[1] - peaks[0] < 1000 * (752 - 188)
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("still_camera")
 def test_notes_say_what_is_wrong():
     scene = floor()
     still = run_autocrop([scene] * 40)
@@ -236,9 +250,11 @@ def phone_clip(path, frames):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["clip.mp4", "frames"])
+@pytest.mark.usefixtures("still_camera")
 def test_points_of_a_recording_are_found_in_what_moves(name, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    frames = [animal(floor(), *walk(t)) for t in range(40)]
+    scene = floor()
+    frames = [animal(scene, *walk(t)) for t in range(40)]
     if name == "frames":
         Path(name).mkdir()
         for t, frame in enumerate(frames):
@@ -288,6 +304,7 @@ def test_a_recording_is_cropped_as_the_training_images_were(tmp_path, monkeypatc
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("stand_ins")
 def test_a_phone_clip_becomes_an_overlay_in_its_own_pixels_with_two_commands(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     scene = floor()
@@ -316,8 +333,10 @@ def test_a_phone_clip_becomes_an_overlay_in_its_own_pixels_with_two_commands(tmp
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", ["grey", "odd", "cut"])
+@pytest.mark.usefixtures("stand_ins")
 def test_other_kinds_of_video(kind, tmp_path, capsys):
-    frames = [animal(floor(), *walk(t)) for t in range(60)]
+    scene = floor()
+    frames = [animal(scene, *walk(t)) for t in range(60)]
     path = tmp_path / "clip.avi"
     if kind == "odd":
         frames = [np.ascontiguousarray(frame[:-1, :-1]) for frame in frames]
@@ -336,6 +355,7 @@ def test_other_kinds_of_video(kind, tmp_path, capsys):
     assert ("is damaged or cut short" in output) == (kind == "cut")
 
 
+@pytest.mark.usefixtures("stand_ins")
 def test_a_file_that_is_no_video_is_left_out_and_said(tmp_path, capsys):
     write_video(tmp_path / "good.mp4", [animal(floor(), *walk(t)) for t in range(20)], 25)
     (tmp_path / "bad.mp4").write_bytes(b"no video at all" * 99)
@@ -354,6 +374,7 @@ def test_a_file_that_is_no_video_is_left_out_and_said(tmp_path, capsys):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("stand_ins")
 def test_a_broken_image_does_not_move_the_crops_of_the_others(tmp_path, capsys):
     (tmp_path / "frames").mkdir()
     for t in range(40):

@@ -54,7 +54,9 @@ def frames():
 @pytest.fixture(scope="module")
 def options(tmp_path_factory):
     file = tmp_path_factory.mktemp("student") / "round.json"
-    file.write_text(json.dumps(load_config("subject_student", small_student(1, 70))))
+    schedule = (0, 0.2), (4, 1), (25, 1), (40, 0.1)
+    short = {**small_student(1, 40), "train.lr_factors": schedule, "train.batch_size": 4}
+    file.write_text(json.dumps(load_config("subject_student", short)))
     return {"min_seconds": 2, "config": str(file), "frames_per_round": 6, "max_rounds": 2}
 
 

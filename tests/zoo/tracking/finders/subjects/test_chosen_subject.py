@@ -66,7 +66,10 @@ def test_a_class_chooses_even_a_small_subject(subject, colours, pan):
         assert worst_iou(track, frames, colour) > 0.6
 
 
-def test_a_class_is_one_subject_in_all_shots():
+def test_a_class_is_one_subject_in_all_shots(monkeypatch):
+    # The numbers of the second shot need a closer look at the motion than `stand_ins` takes.
+    monkeypatch.setattr("zoo.tracking.finders.subjects.keyframes.FLOW_SIZE", 160)
+    monkeypatch.setattr("components.data.motion.camera.NUM_SHIFT_FRAMES", 20)
     frames = after_cut(scene(DOG, OWNER), scene((BLUE, 30, GIANT[2]), (RED, 14, PUPPY[2])))
     tracks = find(frames, "dog").tracks
     assert [(each.subject, each.candidate.number) for each in tracks] == [(1, 1), (1, 2)]
@@ -277,7 +280,7 @@ def test_a_drawing_takes_the_learned_subject_in_the_video_and_in_the_picture(tmp
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("short_summaries")
+@pytest.mark.usefixtures("short_summaries", "short_verdicts")
 @pytest.mark.filterwarnings("ignore:.*unlike those")
 def test_a_run_and_its_package_predict_the_subject_that_they_have_learned(tmp_path):
     clip = write_frames(tmp_path / "clip", scene(DOG, OWNER, length=12))

@@ -25,6 +25,13 @@ from zoo.tracking.parts.detectors.sam2 import Sam2
 FPS = 20.0
 
 
+@pytest.fixture
+def small_views(monkeypatch):
+    """The subject is 40 to 80 pixels long, so optical flow needs no more pixels than these."""
+    monkeypatch.setattr("zoo.tracking.finders.subjects.propagation.VIEW_SIZE", 64)
+    monkeypatch.setattr("zoo.tracking.finders.subjects.keyframes.FLOW_SIZE", 160)
+
+
 def find(frames, finder=None, subject=None):
     selection = Selection({1: [Prompt.parse(subject)]} if subject else {})
     with search_frames(frames, FPS, selection=selection) as recording:
@@ -72,6 +79,7 @@ def test_masks_and_crops_follow_the_subject(options):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("small_views")
 def test_the_crop_grows_with_a_zoom():
     frames, masks = shot(40, pan=0, zoom=0.025)
     [track] = find(frames).tracks
@@ -81,6 +89,7 @@ def test_the_crop_grows_with_a_zoom():
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("small_views")
 def test_a_cut_ends_a_track():
     frames, masks = (a + b for a, b in zip(shot(9), other_shot(length=8)))
     found = find(frames)
@@ -90,6 +99,7 @@ def test_a_cut_ends_a_track():
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("small_views")
 def test_the_frames_without_the_subject_are_left_out_and_named():
     frames, masks = shot(41, pan=2, present={*range(9), *range(32, 41)})
     found = find(frames)
@@ -108,6 +118,7 @@ def test_a_pan_without_a_subject_says_so_and_how_to_point():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("as_box", [False, True])
+@pytest.mark.usefixtures("small_views")
 def test_the_user_chooses_between_two(as_box):
     frames, walker = shot(bystander=True, pan=3)
     bystander = [(frame == BLUE).all(axis=-1) for frame in frames]
@@ -219,9 +230,11 @@ def test_a_wrong_answer_names_the_finder(track, message):
 
 
 @pytest.mark.slow
-def test_dinov2_finds_the_subject_and_sam_draws_it():
+def test_dinov2_finds_the_subject_and_sam_draws_it(monkeypatch):
+    monkeypatch.setattr("zoo.tracking.parts.detectors.features.NUM_PATCHES", 240)
+    monkeypatch.setattr("zoo.tracking.finders.subjects.outlines.NUM_CLOSE_PATCHES", 100)
     frames, masks = shot(3, (256, 160), pan=6)
-    found = find(frames, Sam2())
+    found = find(frames, Sam2(input_size=192))
     assert ious(found, masks).min() > 0.8
 
 

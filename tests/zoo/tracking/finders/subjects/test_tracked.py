@@ -22,8 +22,9 @@ from tests.support.pretrained import hub_file_or_skip
 from tests.support.tiny.handheld import BLUE, RED, ColourBackbone, RedFinder, prepare, write_frames
 from tests.support.tiny.recordings import floor, search_frames
 from zoo.cli import main
+from zoo.tracking.finders.networks import object_detector
 from zoo.tracking.finders.networks.object_detector import Detection
-from zoo.tracking.finders.subjects import keyframes
+from zoo.tracking.finders.subjects import keyframes, propagation
 from zoo.tracking.finders.subjects.find import find_subjects
 from zoo.tracking.parts.detectors.features import Features
 from zoo.tracking.parts.detectors.mask_files import MaskFiles
@@ -49,7 +50,8 @@ def scene(*bodies, length=8, pan=4):
 
 
 def pixels_of(image, colour):
-    return np.abs(image.astype(int) - colour).max(axis=-1) < 50
+    colour = np.array(colour, float)
+    return cv2.inRange(image, colour - 49, colour + 49) > 0
 
 
 class ColourDetector:
@@ -81,7 +83,12 @@ def install_stand_ins(monkeypatch):
 
 @pytest.fixture
 def stand_ins(monkeypatch):
-    return install_stand_ins(monkeypatch)
+    install_stand_ins(monkeypatch)
+    # The discs are small, so optical flow needs no more pixels than these.
+    monkeypatch.setattr(propagation, "VIEW_SIZE", 64)
+    monkeypatch.setattr(keyframes, "FLOW_SIZE", 120)
+    # The camera stands or pans evenly, which a few frames show.
+    monkeypatch.setattr("components.data.motion.camera.NUM_SHIFT_FRAMES", 2)
 
 
 def find(frames, subject=None, finder=None):
@@ -335,7 +342,7 @@ def test_without_weights_no_other_finder_serves():
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("short_summaries")
+@pytest.mark.usefixtures("short_summaries", "short_verdicts")
 @pytest.mark.filterwarnings("ignore:.*unlike those")
 def test_subjects_become_individuals_and_their_labels_are_declared(stand_ins, tmp_path, capsys):
     clip = write_frames(tmp_path / "clip", scene(DOG, OWNER, length=12))
@@ -359,11 +366,12 @@ def test_subjects_become_individuals_and_their_labels_are_declared(stand_ins, tm
 
 
 @pytest.mark.slow
-def test_the_real_networks_follow_a_box():
+def test_the_real_networks_follow_a_box(monkeypatch):
+    monkeypatch.setattr(object_detector, "NUM_PIXELS", 160 * 90)
     for weights in (DETR, SAM2_TINY):
         hub_file_or_skip(weights)
     frames = scene(DOG, OWNER, length=5)
-    finder = Tracked(input_size=320)
+    finder = Tracked(input_size=192)
     [track] = find(frames, "50,36,48,48@2", finder).tracks
     assert track.frames == range(5)
     assert worst_iou(track, frames, RED) > 0.8
