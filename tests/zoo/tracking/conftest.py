@@ -1,10 +1,6 @@
+"""What the tests of tracking share."""
+
 import pytest
-
-
-@pytest.fixture
-def short_verdicts(monkeypatch):
-    """Let a run judge its landmarks on one pair of frames; the flow of all 12 takes seconds."""
-    monkeypatch.setattr("components.diagnostics.pose_scores.NUM_PAIRS", 1)
 
 
 @pytest.fixture
