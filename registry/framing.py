@@ -20,6 +20,8 @@ STORED = "stored"  # as a background: the colours that a file holds under its tr
 FIT_MODES = ("stretch", "pad", "crop")
 GEOMETRY_KEYS = ("fit", "crop", "frame_size", "padding", "square")
 SCORED_SPLITS = ("fit", "val", "test")
+SPLITS = ("train", "fit", "test")  # those of a small network of prepare, fit or distill
+PATH_KEYS = ("root", "annotations")  # the arguments of a dataset that are paths
 
 
 def stated_framing(cfg: Mapping[str, Any]) -> Framing:

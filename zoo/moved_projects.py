@@ -6,8 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path, PurePath, PurePosixPath, PureWindowsPath
 from typing import Any
 
-from registry.framing import unwrap_node
-from registry.training.networks import PATH_KEYS, SPLITS
+from registry.framing import PATH_KEYS, SPLITS, unwrap_node
 
 
 def frames_key(cfg: Mapping[str, Any], split: str = "train") -> str:

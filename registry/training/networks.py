@@ -13,15 +13,12 @@ from registry.config.loader import load_config
 from registry.config.sections import parse_section
 from registry.data.digests import digest_training_data
 from registry.data.loader import LazyDatasets
-from registry.framing import unwrap_node
+from registry.framing import PATH_KEYS, SPLITS, unwrap_node
 from registry.io import checkpoint, provenance
 from registry.training.job import Job
 from registry.training.resume_checks import config_difference
 from registry.training.runner import train, train_and_evaluate
 from registry.training.work_dir import lock_work_dir
-
-SPLITS = ("train", "fit", "test")
-PATH_KEYS = ("root", "annotations")  # the arguments of a dataset that are paths
 
 Weights = Mapping[str, Tensor]
 

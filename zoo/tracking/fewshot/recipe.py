@@ -17,9 +17,9 @@ from registry.config.loader import load_config
 from registry.config.locations import SHIPPED_CONFIG_DIR, locate_config
 from registry.config.sections import SECTION_NAMES, is_recipe
 from registry.errors import ConfigError, did_you_mean
+from registry.framing import PATH_KEYS
 from registry.image_size import is_pair, require_square
 from registry.roles import PIPELINES
-from registry.training.networks import PATH_KEYS
 from zoo.moved_projects import frames_key
 from zoo.tracking.finders.students.rounds import TRAINED_PARTS as STUDENT_PARTS
 

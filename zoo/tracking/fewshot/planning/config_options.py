@@ -10,8 +10,8 @@ from components.data.formats.mirror_symmetry import infer_flip_pairs, infer_mirr
 from components.data.store.reader import FrameStore
 from components.data.store.view_direction import UPRIGHT_ROTATION_DEG
 from components.ops.stats.procrustes import align_all, mean_squared_distance, to_complex
+from registry.framing import SPLITS
 from registry.runtime.progress import write_line
-from registry.training.networks import SPLITS
 from registry.type_aliases import Array
 from zoo.tracking.training.labels.label_table import (
     is_filmed,
