@@ -29,6 +29,8 @@ def _hub_variables(env):
 
 
 HUB_VARIABLES = _hub_variables(os.environ)
+# A process has only one server, and any test may start it, for example with a plain DataLoader.
+multiprocessing.set_forkserver_preload(["tests.support.processes.preload"])
 
 
 def start(words, *, env=None, cwd=None, stdout=PIPE, stderr=PIPE):
@@ -60,7 +62,6 @@ class Fork:
         self.args = words
         (self.stdout, out), (self.stderr, err) = _ends(stdout), _ends(stderr)
         context = multiprocessing.get_context("forkserver")
-        context.set_forkserver_preload(["tests.support.processes.preload"])
         with patch.dict(os.environ, PYTHONPATH=str(ROOT)):  # the server ignores our sys.path
             forkserver.ensure_running()
         self._process = context.Process(target=_interpret, args=(words[1:], env, cwd, out, err))

@@ -11,6 +11,7 @@ import tests.support.bytecode  # noqa: F401  before the libraries, whose bytecod
 LIBRARIES = ["torch", "torch._dynamo", "torch.distributed.run", "torchvision", "mmengine.runner"]
 LIBRARIES += ["cv2", "scipy.optimize", "scipy.stats", "tifffile", "torchvision.transforms.v2"]
 LIBRARIES += ["torch.utils.tensorboard", "filelock", "psutil", "tqdm", "safetensors.torch"]
+LIBRARIES += ["matplotlib.figure", "matplotlib.backends.backend_agg"]  # for a run with hooks
 
 gc.disable()
 sys.modules["triton"] = None  # at exit, it would report its frozen objects as leaked
