@@ -150,6 +150,15 @@ def short_summaries():
         yield
 
 
+@pytest.fixture(scope="module")
+def short_verdicts():
+    """Let runs on frames judge their landmarks by two steps of optical flow, and not by 96."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("components.diagnostics.pose_scores.NUM_PAIRS", 1)
+        patch.setattr("components.diagnostics.pose_scores.PAIR_GAP", 2)
+        yield
+
+
 @pytest.fixture(scope="session")
 def tiny_run(tmp_path_factory):
     """The folder of a finished run of `tiny_config`. Copy it before changing it."""

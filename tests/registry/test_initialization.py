@@ -17,7 +17,7 @@ from components.layers.pretrained.backbone import load_backbone
 from registry import ConfigError, load_config
 from registry.build import build_initialized
 from registry.training.runner import train, train_and_evaluate
-from tests.support.runs import THREE_POINTS, write_config
+from tests.support.runs import FEW_LAYERS, write_config
 from zoo.cli import main
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
@@ -101,9 +101,7 @@ def project(tmp_path, monkeypatch):
     torch.save(vit, "vit.pth")
     torch.save({f"vit.{key}": value for key, value in vit.items()}, "encoder.pth")
     torch.save({"model": {f"pipeline.encoder.vit.{k}": v for k, v in vit.items()}}, "run.pth")
-    return SimpleNamespace(
-        first=first, vit=vit, file=write_config(tmp_path, text=THREE_POINTS + RUN)
-    )
+    return SimpleNamespace(first=first, vit=vit, file=write_config(tmp_path, text=FEW_LAYERS + RUN))
 
 
 def pretrained(file, **arguments):

@@ -14,7 +14,7 @@ import zoo
 from registry.build import build_model
 from registry.errors import ConfigError
 from registry.io import checkpoint
-from tests.support.runs import THREE_POINTS, write_config
+from tests.support.runs import FEW_LAYERS, write_config
 from zoo.errors import ZooError
 from zoo.models.publishing.package_run import package_run
 
@@ -47,7 +47,7 @@ def registered():
 
 @pytest.fixture
 def job(tmp_path):
-    write_config(tmp_path, "base.py", THREE_POINTS)
+    write_config(tmp_path, "base.py", FEW_LAYERS)
     return registry.train(
         registry.load_config(write_config(tmp_path, text=CHILD)), tmp_path / "run"
     )

@@ -4,26 +4,11 @@ The venv borrows the packages of the running interpreter, so nothing is download
 """
 
 import json
+import zipfile
 
 import pytest
 
 from tests.support.venvs import OFFLINE, ROOT, make_venv, pip, run, run_forked
-
-PYPROJECT = """
-[build-system]
-requires = ["setuptools"]
-build-backend = "setuptools.build_meta"
-
-[project]
-name = "{name}"
-version = "1.2"
-
-[tool.setuptools]
-py-modules = ["{module}"]
-
-[project.entry-points."keypoint_zoo.components"]
-{entries}
-"""
 
 ACME = '''
 """Three parts of a third party."""
@@ -137,7 +122,16 @@ losses = dict(
     perceptual=dict(type="losses/perceptual", weights="random", width=2, taps=("input", "conv1_2")),
 )
 data = dict(train=dict(type="datasets/acme/grey", image_size=image_size))
-train = dict(iterations=1, batch_size=2, lr=1e-3)
+train = dict(iterations=1, batch_size=2, lr=1e-3, panels_every=0, measure_images=False)
+"""
+
+LIST = """
+import json, sys
+import registry
+
+found = {"names": {role.name: role.names() for role in registry.ROLES.values()}}
+found["imported by listing"] = [m for m in sys.modules if m.endswith("_keypoints") or m == "torch"]
+sys.stdout.write(json.dumps(found))
 """
 
 LOOK = """
@@ -151,10 +145,8 @@ def error(name, **arguments):
     except ConfigError as error:
         return str(error)
 
-found = {"names": {role.name: role.names() for role in registry.ROLES.values()}}
-found["imported by listing"] = [m for m in sys.modules if m.endswith("_keypoints") or m == "torch"]
-found["ours"] = type(registry.build({"type": "encoders/stem", "width": 2})).__module__
-found["after ours"] = [m for m in sys.modules if m.endswith("_keypoints")]
+found = {"ours": type(registry.build({"type": "encoders/stem", "width": 2})).__module__}
+found["after ours"] = [m for m in ("acme_keypoints", "broken_keypoints") if m in sys.modules]
 found["broken"] = error("encoders/broken/net")
 found["twice"] = error("encoders/acme/twice")
 found["unregistered"] = error("encoders/acme/unregistered", out_channels=1)
@@ -170,29 +162,41 @@ sys.stdout.write(json.dumps(found))
 """
 
 
+def write_wheel(folder, name, module, code, entries):
+    """Write a distribution of one module; setuptools would take seconds to build it."""
+    rows = "".join(f"{key} = {module}:{cls}\n" for key, cls in entries.items())
+    info = {
+        "METADATA": f"Metadata-Version: 2.1\nName: {name}\nVersion: 1.2\n",
+        "WHEEL": "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
+        "entry_points.txt": f"[keypoint_zoo.components]\n{rows}",
+        "RECORD": "",
+    }
+    with zipfile.ZipFile(file := folder / f"{module}-1.2-py3-none-any.whl", "w") as wheel:
+        wheel.writestr(f"{module}.py", code)
+        for key, text in info.items():
+            wheel.writestr(f"{module}-1.2.dist-info/{key}", text)
+    return file
+
+
 @pytest.fixture(scope="module")
 def python(tmp_path_factory):
     """The interpreter of a venv with both plugins."""
     home = tmp_path_factory.mktemp("plugins")
     python = make_venv(home / "venv")
-    for name, (module, code, entries) in PLUGINS.items():
-        (home / name).mkdir()
-        (home / name / f"{module}.py").write_text(code)
-        rows = "\n".join(f'"{key}" = "{module}:{cls}"' for key, cls in entries.items())
-        text = PYPROJECT.format(name=name, module=module, entries=rows)
-        (home / name / "pyproject.toml").write_text(text)
-    pip(python, "install", *OFFLINE, *(home / name for name in PLUGINS))
+    wheels = [write_wheel(home, name, *content) for name, content in PLUGINS.items()]
+    pip(python, "install", *OFFLINE, *wheels)
     return python
 
 
 @pytest.fixture(scope="module")
 def found(python, tmp_path_factory):
-    """What a program sees that lists, builds and checks."""
-    return json.loads(run(python, "-c", LOOK, cwd=tmp_path_factory.mktemp("x")))
+    """What a program sees that builds and checks."""
+    return json.loads(run_forked(python, "-c", LOOK, cwd=tmp_path_factory.mktemp("x")))
 
 
 @pytest.mark.slow
-def test_names_are_listed_without_importing_a_plugin(found):
+def test_names_are_listed_without_importing_a_plugin(python, tmp_path):
+    found = json.loads(run(python, "-c", LIST, cwd=tmp_path))
     encoders = found["names"]["encoders"]
     assert [name for name in encoders if name.count("/") == 2] == [
         "encoders/acme/tiny_net",

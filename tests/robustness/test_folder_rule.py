@@ -27,7 +27,7 @@ from registry.io.folders import LeftOut
 from tests.support.cases import sweep
 from tests.support.official import checkpoints
 from tests.support.official.golden_file import Golden
-from tests.support.runs import THREE_POINTS
+from tests.support.runs import FEW_LAYERS
 from tests.support.tiny import flow
 from tests.support.tiny.colour_animals import draw, make_model, truth
 from zoo.cli import main
@@ -37,7 +37,7 @@ from zoo.tracking.results.output_folder import OutputFolder
 from zoo.tracking.results.result_files import ResultFiles
 
 OK, REFUSED, PARTIAL = 0, 2, 7
-CONFIG = f"""{THREE_POINTS}
+CONFIG = f"""{FEW_LAYERS}
 data = dict(
     train=dict(type="datasets/frames", root="in/set", image_size=image_size),
     test=dict(type="datasets/frames", root="in/set", image_size=image_size),
@@ -186,7 +186,7 @@ def write_inputs(variant):
 
 
 @pytest.fixture(scope="module")
-def place(tmp_path_factory, short_summaries):
+def place(tmp_path_factory, short_summaries, short_verdicts):
     """A folder with both variants of the inputs, which were made as ``in``."""
     folder = tmp_path_factory.mktemp("rule")
     with pytest.MonkeyPatch.context() as patch:

@@ -121,7 +121,7 @@ def linked(path: str) -> Callable[[Path], Any]:
     """Replace a file, or a folder, by a link to its equal outside."""
 
     def make(folder: Path) -> None:
-        outside = folder.parent / "secret" / folder.name
+        outside = folder.parents[1] / "secret" / folder.parent.name
         if path == "assets":
             file("assets/a.png", b"PNG")(folder)
         outside.parent.mkdir(exist_ok=True)
@@ -675,7 +675,7 @@ def outcome(place) -> dict[str, Any]:
     """What opening every package did."""
     rows = {}
     for i, case in enumerate(CASES):
-        folder = place / f"package{i}"
+        folder = place / f"case{i}" / "package"  # opening it lists the folders beside it
         shutil.copytree(place / "good", folder)
         case.make(folder)
         rows[case.name] = str(folder)

@@ -11,6 +11,7 @@ import tempfile
 import traceback
 from collections import Counter
 from pathlib import Path
+from unittest import mock
 
 import cv2
 import numpy as np
@@ -20,7 +21,7 @@ from hypothesis import HealthCheck, Phase, given, seed, settings
 
 import registry
 import zoo
-from registry.training.runner import train_and_evaluate
+from registry.training.runner import train, train_and_evaluate
 from tests.support.journey.choices import JOURNEYS, Journey
 from tests.support.journey.commands import command
 from tests.support.journey.methods import METHODS, SWAPS
@@ -52,7 +53,7 @@ CHOSEN = [
 # Two steps on eight frames deserve several warnings.
 pytestmark = [
     pytest.mark.filterwarnings("ignore::UserWarning"),
-    pytest.mark.usefixtures("plugin", "short_summaries"),
+    pytest.mark.usefixtures("plugin", "short_summaries", "short_verdicts"),
 ]
 
 
@@ -170,7 +171,7 @@ def check_network(journey, network, reference):
 def check_resumed_run(journey, project, network):
     """A run that ends after one step and is continued equals the whole one, and is scored."""
     one_step = project.options | {"train.iterations": 1}
-    registry.train(registry.load_config(project.config, one_step), "runs/resumed")
+    train(registry.load_config(project.config, one_step), "runs/resumed", trial_step=False)
     cfg = registry.load_config(project.config, project.options)
     resumed = train_and_evaluate(cfg, "runs/resumed", resume="auto")
     weights = resumed.evaluated().state_dict()
@@ -231,5 +232,13 @@ def assert_same_points(stage, points, expected):
 
 def export(part):
     """Export a part of the package, and return the network in that file."""
-    command(f"export package --format torch_export --part {part} --out {part}.pt2")
-    return torch.export.load(f"{part}.pt2").module()
+    programs, load = {}, torch.export.load
+
+    def load_once(file):  # the command also reads its file, which takes as long as a training
+        if (content := Path(file).read_bytes()) not in programs:
+            programs[content] = load(file)
+        return programs[content]
+
+    with mock.patch("torch.export.load", load_once):
+        command(f"export package --format torch_export --part {part} --out {part}.pt2")
+    return load_once(f"{part}.pt2").module()

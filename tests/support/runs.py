@@ -87,6 +87,28 @@ train = dict(iterations=2, batch_size=2, lr=1e-3, panels_every=0, measure_images
 evaluate = dict(metrics=dict(equivariance=dict(type="metrics/equivariance")))
 """
 
+# A run takes a time in proportion to the layers, of which this has a fifth of ``THREE_POINTS``.
+FEW_LAYERS = '''"""A pipeline with few layers; data, train and evaluate follow."""
+image_size = 32
+num_landmarks = 3
+model = dict(
+    type="pipelines/reconstruction",
+    encoder=dict(type="encoders/light_unet", num_landmarks=num_landmarks, width=2, levels=1),
+    bottleneck=dict(type="bottlenecks/gaussian", covariance="fixed"),
+    rasterizer=dict(type="rasterizers/gaussian", image_size=image_size, stride=4),
+    appearance_encoder=dict(type="encoders/part_colors"),
+    decoder=dict(
+        type="decoders/coarse", pose_channels=num_landmarks, appearance_channels=3, width=2),
+)
+losses = dict(pixel=dict(type="losses/pixel"))
+'''
+
+# The schedule and the score of ``CONFIG``, for tests that need neither its GAN nor its transforms.
+PLAIN = f"""{FEW_LAYERS.replace("num_landmarks = 3", "num_landmarks = 15")}
+frames = dict(type="datasets/puppets", image_size=image_size, clips=1, frames_per_clip=4)
+data = dict(train=frames, test=dict(frames, split="test"))
+{CONFIG[CONFIG.index("train = dict(") :]}"""
+
 
 def write_config(folder: Path, name: str = "tiny.py", text: str = CONFIG) -> Path:
     """Write the config into ``folder``."""
@@ -95,10 +117,11 @@ def write_config(folder: Path, name: str = "tiny.py", text: str = CONFIG) -> Pat
     return path
 
 
-def tiny_config(folder: Path, **options):
+def tiny_config(folder: Path, text: str = CONFIG, **options):
     """Return the config with two iterations and these keys of its train section."""
     options = {"iterations": 2, "panels_every": 0, **options}
-    return load_config(write_config(folder), {f"train.{k}": v for k, v in options.items()})
+    options = {f"train.{key}": value for key, value in options.items()}
+    return load_config(write_config(folder, text=text), options)
 
 
 def train_command(config: Path, work_dir: Path, *options: str) -> list[str]:

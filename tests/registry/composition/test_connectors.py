@@ -47,7 +47,7 @@ def test_a_connector_gives_each_part_the_shapes_that_forward_does(name):
     cfg = load_config(name)
     size = get_probe_size(cfg)
     paths = [key.removeprefix("model.") for key in find_parts(cfg["model"])][1:]
-    images = torch.rand(2, 3, *as_pair(size))
+    images = torch.rand(1, 3, *as_pair(size))
     with without_trace():
         model = build_to_fill(cfg["model"], "model").eval()
         poses = model.predict(images).landmarks.xy

@@ -103,11 +103,12 @@ def test_a_number_of_a_shared_part_that_the_origin_does_not_have(tmp_path):
 
 def test_two_parts_of_one_origin_change_together():
     path, width = ROOT / "configs/keypointgan_h36m.py", "encoder.width"
-    both = {f"model.bottleneck.{width}": 8, f"model.reference_bottleneck.{width}": 8}
+    narrow = {"image_size": 96, "width": 2, "critic_width": 2}
+    both = narrow | {f"model.bottleneck.{width}": 8, f"model.reference_bottleneck.{width}": 8}
     (origin,) = load_config(path, both)["origins"].values()
     assert origin["model"]["bottleneck"]["encoder"]["width"] == 8
-    assert error_of(path, {f"model.bottleneck.{width}": 8}) == (
-        "--cfg-options: model.reference_bottleneck.encoder.width is 32, but in "
+    assert error_of(path, narrow | {f"model.bottleneck.{width}": 8}) == (
+        "--cfg-options: model.reference_bottleneck.encoder.width is 2, but in "
         "keypointgan_h36m_regressor, which train.init names, model.bottleneck.encoder.width is 8. "
         "Give both the same value."
     )

@@ -13,10 +13,10 @@ from registry.evaluation.evaluator import applicable_metrics, build_metrics, eva
 from registry.evaluation.results_table import format_results
 from registry.training.job_builder import build_job
 from registry.training.runner import train
-from tests.support.runs import ROOT, THREE_POINTS, write_config
+from tests.support.runs import FEW_LAYERS, ROOT, write_config
 
 CONFIG = (
-    THREE_POINTS
+    FEW_LAYERS
     + """data = dict(
     train=dict(type="datasets/frames", root="data/video/train", image_size=image_size),
     fit=dict(type="datasets/frames", root="data/video/labelled", image_size=image_size,

@@ -229,8 +229,8 @@ def test_bundled_models_tell_photographs_from_puppets(name):
 @pytest.mark.slow
 def test_predict_warns_once_per_file_and_writes_scores(tmp_path):
     puppets = Puppets(split="test", seed=52, clips=1, frames_per_clip=40)
-    write_video(tmp_path / "known.avi", [puppets.image(i) for i in range(40)], fps=10)
-    write_video(tmp_path / "strange.avi", [natural(i, 64, 64) for i in range(40)], fps=10)
+    write_video(tmp_path / "known.avi", [puppets.image(i) for i in range(20)], fps=10)
+    write_video(tmp_path / "strange.avi", [natural(i, 64, 64) for i in range(20)], fps=10)
     cv2.imwrite(str(tmp_path / "photo.png"), natural(1)[..., ::-1])
     inputs = [tmp_path / name for name in ("known.avi", "strange.avi", "photo.png")]
     with pytest.warns(UserWarning, match="look") as caught:
@@ -240,7 +240,7 @@ def test_predict_warns_once_per_file_and_writes_scores(tmp_path):
     messages = [str(one.message) for one in caught]
     assert [text.split(": ")[0] for text in messages] == [str(path) for path in inputs[1:]]
     assert [(one.checked, one.unusual) for one in (strange, photo)] == [(16, 16), (1, 1)]
-    assert (known.checked, known.frames) == (16, 40)
+    assert (known.checked, known.frames) == (16, 20)
     assert known.unusual <= 2
 
     model = zoo.load("keypointgan-puppets")

@@ -10,10 +10,10 @@ from registry import load_config
 from registry.evaluation.evaluator import evaluate, write_metrics
 from registry.evaluation.results_table import format_results
 from registry.training.job_builder import build_job
-from tests.support.runs import THREE_POINTS, write_config
+from tests.support.runs import FEW_LAYERS, write_config
 
 CONFIG = (
-    THREE_POINTS
+    FEW_LAYERS
     + """data = dict(
     train=dict(type="datasets/frames", root="train", image_size=image_size, pair="same"),
     prior=dict(type="datasets/frames", root="prior", image_size=image_size, pair="same",

@@ -19,7 +19,7 @@ from registry.training.engine import mmengine_runner
 from registry.training.runner import train
 from registry.training.work_dir import lock_work_dir
 from tests.support.platforms import posix_only
-from tests.support.runs import tiny_config
+from tests.support.runs import PLAIN, tiny_config
 
 pytestmark = [
     pytest.mark.filterwarnings("ignore:.*multi-threaded.*fork:DeprecationWarning"),
@@ -157,7 +157,7 @@ def test_without_locks_a_holder_on_another_machine_does_not_block(tmp_path, monk
 @pytest.mark.slow
 @posix_only
 def test_of_two_trainings_started_at_once_exactly_one_resumes(tmp_path, capfd):
-    cfg, work = tiny_config(tmp_path), tmp_path / "runs" / "work"
+    cfg, work = tiny_config(tmp_path, PLAIN), tmp_path / "runs" / "work"
     children = [forked(lambda: train(cfg, work) and 0) for _ in range(2)]
     assert sorted(code_of(child) for child in children) == [0, 2]
     assert re.search(
@@ -215,9 +215,10 @@ def test_a_refused_new_run_leaves_no_folder(tmp_path):
 
 
 @pytest.mark.slow
-def test_continuing_another_run_never_replaces_a_run(tmp_path, tiny_run):
-    a, b = (shutil.copytree(tiny_run, tmp_path / name) for name in "ab")
-    before, cfg = content(a), tiny_config(tmp_path, iterations=3)
+def test_continuing_another_run_never_replaces_a_run(tmp_path):
+    a = train(tiny_config(tmp_path, PLAIN), tmp_path / "a").work_dir
+    b = shutil.copytree(a, tmp_path / "b")
+    before, cfg = content(a), tiny_config(tmp_path, PLAIN, iterations=3)
     with pytest.raises(
         ConfigError,
         match=rf"{re.escape(str(a))} already holds a run, which --resume without a file "
@@ -281,7 +282,7 @@ def test_mmengine_writes_nothing_in_the_run(tmp_path, monkeypatch):
             assert Path(self.work_dir).is_dir()
 
     monkeypatch.setattr(mmengine_runner, "_QuietRunner", Watched)
-    train(tiny_config(tmp_path), tmp_path / "work")
+    train(tiny_config(tmp_path, PLAIN), tmp_path / "work")
     assert observed == [".claim"]
 
 

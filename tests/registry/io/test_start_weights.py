@@ -8,7 +8,7 @@ from registry.evaluation.results_table import describe_lack_of_gain
 from registry.io import checkpoint
 from registry.io.start_weights import read_start
 from registry.training.runner import train
-from tests.support.runs import CONFIG
+from tests.support.runs import PLAIN
 from tests.support.tiny import discovery
 from zoo.evaluation.evaluate import score
 
@@ -22,6 +22,7 @@ def configure(tmp_path_factory):
 
     def with_settings(**settings):
         settings = {"iterations": 1, "panels_every": 0, "lr_factors": ((0, 1.0),), **settings}
+        settings["measure_images"] = False
         options = {f"train.{key}": value for key, value in settings.items()}
         return load_config("discovery_frames", discovery.options(seen, unseen, **options))
 
@@ -81,7 +82,7 @@ def test_a_run_without_a_stored_start_gets_none_by_resuming(idle, configure, tmp
 
 @pytest.mark.slow
 def test_a_random_start_is_scored_once(tmp_path):
-    (tmp_path / "tiny.py").write_text(CONFIG)
+    (tmp_path / "tiny.py").write_text(PLAIN)
     job = train(load_config(tmp_path / "tiny.py", {"train.iterations": 1}), tmp_path / "run")
     start = read_start(checkpoint.load(tmp_path / "run/last.pth"))
     assert list(build_baselines(job.evaluated(), job.cfg, start).networks) == ["untrained"]

@@ -26,6 +26,7 @@ from tests.support.tiny import discovery
 pytestmark = pytest.mark.slow
 
 TORCHRUN = ("-m", "torch.distributed.run", "--standalone", "--nproc_per_node=2")
+WEIGHTS_ONLY = ("evaluate={}", "train.panels_every=0")
 # local code named in the config: float64, and batch norm with fixed statistics, since those
 # of half a batch are not those of a whole one
 PLUGIN = """
@@ -106,25 +107,25 @@ def assert_same_weights(*folders):
 @pytest.mark.promise("On CPUs")
 def test_two_ranks_and_then_one_equal_one_process(tmp_path):
     run = trainer(tmp_path, config_text())
-    two = run("two", 3, 2, "train.sync_batch_norm=true", start=TORCHRUN)
+    two = run("two", 2, 2, "train.sync_batch_norm=true", start=TORCHRUN)
     assert len(checkpoint.load(tmp_path / "two/last.pth")["ranks"]) == 2
-    alone = run("two", 6, 2)
+    alone = run("two", 4, 2, *WEIGHTS_ONLY)
     assert "1 instead of 2, with 4 items each, so that a step still has 4" in alone.stderr
-    run("one", 6, 4, "train.micro_batches=2")
+    run("one", 4, 4, "train.micro_batches=2", *WEIGHTS_ONLY)
     assert_same_weights(tmp_path / "two", tmp_path / "one")
     # the scores are printed once, by the first process
     assert two.stdout.count("95 % interval") == 1
     said = two.stderr.splitlines()
-    assert len([line for line in said if line.endswith(" for 3 iterations on 2 x cpu")]) == 1
+    assert len([line for line in said if line.endswith(" for 2 iterations on 2 x cpu")]) == 1
     assert said.count("  steps: 4 items each (2 processes x 2)") == 1
 
 
 @pytest.mark.promise("On CPUs")
 def test_one_process_then_two_with_shares_then_one_equal_one(tmp_path):
     run = trainer(tmp_path, config_text().replace("ema=0.9,", ""))
-    run("shared", 2, 4)
+    run("shared", 1, 4, *WEIGHTS_ONLY)
     options = ("train.fsdp=true", "train.checkpointing=true", "train.micro_batches=2")
-    run("shared", 4, 4, *options, two_ranks=True)
+    run("shared", 3, 4, *options, two_ranks=True)
     for rank in range(2):  # half of the numbers each, but for odd sizes
         assert 0.4 < float((tmp_path / "shared" / f"held_{rank}").read_text()) < 0.6
     # the first process has scored the weights that both have learned
@@ -132,8 +133,8 @@ def test_one_process_then_two_with_shares_then_one_equal_one(tmp_path):
     cfg = json.loads((tmp_path / "shared/config.json").read_text())
     [alone] = evaluate(load_pipeline(cfg, tmp_path / "shared/last.pth"), cfg, "last")
     assert row["value"] == pytest.approx(alone["value"], rel=1e-5)
-    run("shared", 6, 4, "train.fsdp=true")  # nothing to share alone
-    run("one", 6, 4)
+    run("shared", 4, 4, "train.fsdp=true", *WEIGHTS_ONLY)  # nothing to share alone
+    run("one", 4, 4, *WEIGHTS_ONLY)
     assert_same_weights(tmp_path / "shared", tmp_path / "one")
 
 

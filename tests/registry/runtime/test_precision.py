@@ -1,5 +1,6 @@
 """Which precision some work gets, and that a run and its cache keep theirs."""
 
+import copy
 import json
 import pickle
 from types import SimpleNamespace
@@ -8,6 +9,7 @@ import numpy as np
 import pytest
 import torch
 from timm.models.vision_transformer import VisionTransformer
+from torchvision import models
 
 from components.layers.pretrained.low_precision import convert_backbone
 from registry.build import build
@@ -31,6 +33,17 @@ needs_kernels = pytest.mark.skipif(not has_int8_kernels(), reason="this CPU has 
 
 CPU = torch.device("cpu")
 WIDE_BACKBONE = dict(discovery.BACKBONE, name="torchvision:resnet18", layers=(1,), input_size=32)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def short_resnet():
+    """Let `WIDE_BACKBONE` be copies of one ResNet-18, without the stages that it does not read."""
+    torch.manual_seed(0)
+    model = models.resnet18()
+    model.layer2 = model.layer3 = model.layer4 = model.fc = torch.nn.Identity()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(models, "get_model", lambda name, weights: copy.deepcopy(model))
+        yield
 
 
 class Tokens(torch.nn.Module):
@@ -216,6 +229,7 @@ def test_a_run_ends_in_the_precision_in_which_it_began(tmp_path):
 
     def run(name, iterations, requested):
         more = {"model.encoder.encoder": WIDE_BACKBONE, "train.lr_factors": ()}
+        more |= {"train.batch_size": 2, "train.panels_every": 0, "train.measure_images": False}
         options = discovery.options(root, **more, **{"train.iterations": iterations})
         with use_precision(requested):
             job = train(load_config("discovery_frames", options), tmp_path / name, resume="auto")

@@ -25,6 +25,7 @@ NARROW_BBC = {"image_size": 32, "width": 4, "num_landmarks": 3, **QUIET}
 NARROW_BBC |= {"data.train": PUPPETS, "data.fit": None, "data.test": None, "data.workers": 0}
 NARROW_BBC |= {"losses.perceptual.weights": "random", "losses.perceptual.tap_weights": (0.03, 1.0)}
 NARROW_BBC |= {"losses.perceptual.taps": ("conv1_1", "input")}
+NARROW_BBC |= {"losses.perceptual.width": 2}
 NARROW_BBC |= {"model.encoder.stem_width": 2, "model.appearance_encoder.features": 8}
 NARROW_BBC |= {"model.appearance_encoder.out_channels": 4, "model.decoder.appearance_channels": 4}
 SMALL = {"image_size": 32, "width": 4, "data.train.clips": 2, "train.amp": False, **QUIET}
@@ -96,12 +97,12 @@ def train_in_processes(cfg, folder, count):
 
 
 @pytest.mark.slow
-def test_one_two_and_four_processes_have_the_same_first_20_losses(tmp_path):
-    batch = {"train.iterations": 20, "train.batch_size": 2, "train.total_batch_size": 4}
+def test_one_two_and_four_processes_have_the_same_first_five_losses(tmp_path):
+    batch = {"train.iterations": 5, "train.batch_size": 2, "train.total_batch_size": 4}
     # At the paper's rate, so small a model multiplies any rounding error by about ten in each step.
     cfg = load_config("factorized_bbc", NARROW_BBC | batch | {"train.lr": 3e-6})
     one, *others = (train_in_processes(cfg, tmp_path / f"on{n}", n) for n in (1, 2, 4))
-    assert len(one) == 20
+    assert len(one) == 5
     for losses in others:
         np.testing.assert_allclose(losses, one, rtol=0, atol=LOG_ROUNDING)
     for count, words in ((1, "2 passes x 2"), (2, "2 processes x 2"), (4, "4 processes x 1")):

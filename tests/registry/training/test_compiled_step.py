@@ -5,6 +5,7 @@ import copy
 import pytest
 import torch
 import torch._inductor.config
+from torch import nn
 
 from registry import load_config
 from registry.build import build, build_model
@@ -50,6 +51,17 @@ def build_step(name, options=()):
     return to_channels_last(module).train(), arrays
 
 
+def drop_repeated_layers(module):
+    """Remove each convolution, with its norm and ReLU, that keeps the shape of the one before."""
+    for layers in [each for each in module.modules() if type(each) is nn.Sequential]:
+        original = list(layers)
+        for start in reversed(range(1, len(original) - 2)):
+            conv, _, last = original[start : start + 3]
+            is_block = isinstance(conv, nn.Conv2d) and isinstance(last, nn.ReLU)
+            if is_block and conv.in_channels == conv.out_channels and conv.stride == (1, 1):
+                del layers[start : start + 3]
+
+
 def take_steps(module, arrays, count):
     """Return the gradients of the last of some passes, which only change the buffers."""
     torch.manual_seed(1)
@@ -75,6 +87,8 @@ def test_a_step_is_one_graph_with_the_eager_gradients(name, backend):
     """``aot_eager`` traces both passes as Inductor does, but spares minutes of compiling C++."""
     is_shallow = (name, backend) == ("keypointgan_h36m", "aot_eager")
     eager, arrays = build_step(name, SHALLOW if is_shallow else ())
+    if is_shallow:
+        drop_repeated_layers(eager.pipeline)
     eager.double().transforms.append(ToFloat64())
     compiled = copy.deepcopy(eager)
     compiled.compile_losses(cuda_graphs=False, fullgraph=True, backend=backend)

@@ -1,6 +1,8 @@
 """Values that no shipped config has: each is refused with one clear line before a folder exists."""
 
+import json
 import re
+from functools import cache
 
 import pytest
 import torch
@@ -16,6 +18,7 @@ from tests.support.runs import start_job
 CONFIGS = ROOT / "configs"
 FAMILIES = ("factorized", "fomm", "imm", "lorenz", "monkeynet", "forecast", "i2v", "keypointgan")
 FAMILIES += ("zhang", "thewlis")
+NARROW_GAN = {"width": 2, "regressor_width": 2, "critic_width": 2}
 WHOLE = r"must be an integer of at least 1( or none)?, not (0|-1|1\.5|'x')\.$"
 
 
@@ -23,8 +26,14 @@ def config(name, **options):
     return load_config(CONFIGS / f"{name}_puppets.py", options)
 
 
+@cache
+def share_datasets(section):
+    """Return the same datasets for the same section, so that their puppets are made once."""
+    return LazyDatasets(parse_section({"data": json.loads(section)}, "data"))
+
+
 def tried(cfg):
-    return dry_run(cfg, LazyDatasets(parse_section(cfg, "data")))
+    return dry_run(cfg, share_datasets(json.dumps(cfg["data"])))
 
 
 def line_of(cfg):
@@ -105,12 +114,12 @@ def test_a_size_that_only_scoring_cannot_take_is_refused_before_training():
 @pytest.mark.slow
 @pytest.mark.parametrize("size", [33, 48, 100])
 def test_a_family_that_takes_any_size(size):
-    warnings = tried(config("lorenz", image_size=size))
+    warnings = tried(config("lorenz", image_size=size, width=8))
     assert warnings == []
 
 
 def test_parts_that_do_not_fit_together_are_named():
-    line = line_of(config("keypointgan", **{"model.rasterizer.edges": [[0, 20]]}))
+    line = line_of(config("keypointgan", **NARROW_GAN, **{"model.rasterizer.edges": [[0, 20]]}))
     part = "model.rasterizer (rasterizers/skeleton) fails: ValueError: edges name landmark 20"
     assert line.startswith(
         "The parts of the config do not fit each other, or do not fit the data. ("
@@ -120,7 +129,7 @@ def test_parts_that_do_not_fit_together_are_named():
 
 def test_a_run_is_refused_before_its_folder_exists(tmp_path):
     with pytest.raises(ConfigError, match="Use 96 or 112"):
-        start_job(config("factorized", image_size=100), tmp_path / "run")
+        start_job(config("factorized", image_size=100, width=4), tmp_path / "run")
     assert not list(tmp_path.iterdir())
 
 
@@ -129,13 +138,13 @@ def test_a_mistake_does_not_wait_until_an_origin_is_trained(tmp_path):
     from registry.training.runner import train
 
     with pytest.raises(ConfigError, match="Use 96 or 104"):
-        train(config("keypointgan", image_size=100), tmp_path / "run")
+        train(config("keypointgan", image_size=100, **NARROW_GAN), tmp_path / "run")
     assert not list(tmp_path.iterdir())
 
 
 @pytest.mark.slow
 def test_random_numbers_of_training_are_those_without_a_trial():
-    cfg = config("monkeynet")
+    cfg = config("monkeynet", width=2, critic_width=2)
     torch.manual_seed(5)
     expected = torch.rand(3)
     torch.manual_seed(5)

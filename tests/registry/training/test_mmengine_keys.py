@@ -16,6 +16,8 @@ from registry.training.engine.custom_hooks import build_hooks
 from tests.support import processes
 from tests.support.platforms import posix_only
 from tests.support.runs import (
+    CONFIG,
+    PLAIN,
     await_success,
     environment,
     start_two_ranks,
@@ -45,8 +47,8 @@ class Kill(Hook):
 """
 
 
-def child(folder, text):
-    write_config(folder)
+def child(folder, text, base=CONFIG):
+    write_config(folder, text=base)
     return write_config(folder, "child.py", f"_base_ = 'tiny.py'\n{text}")
 
 
@@ -70,7 +72,7 @@ def test_sgd_follows_the_cosine_with_a_multiplier_for_one_part(seen, tmp_path):
         "custom_hooks": [{"type": "Spy"}, {"type": "EmptyCacheHook"}],
         "optim_wrapper.paramwise_cfg": {"custom_keys": {"decoder": {"lr_mult": 0.1}}},
     }
-    registry.train(load_config(child(tmp_path, SGD_COSINE), options), tmp_path / "run")
+    registry.train(load_config(child(tmp_path, SGD_COSINE, PLAIN), options), tmp_path / "run")
     cosine = [0.01 * (1 + math.cos(math.pi * step / 8)) / 2 for step in range(8)]
     assert {name for name, _ in seen} == {"SGD"}
     assert [max(rates) for _, rates in seen] == pytest.approx(cosine)
@@ -104,8 +106,9 @@ custom_hooks = [dict(type="EarlyStoppingHook", monitor="direct", min_delta=1e3, 
 
 @pytest.mark.slow
 def test_a_stopped_run_goes_on_only_with_more_patience(tmp_path, capsys):
+    config = child(tmp_path, STOPPING, PLAIN)
     for patience, iteration, is_told in ((1, 2, False), (1, 2, True), (3, 4, False), (2, 4, True)):
-        cfg = load_config(child(tmp_path, STOPPING), {"custom_hooks.0.patience": patience})
+        cfg = load_config(config, {"custom_hooks.0.patience": patience})
         registry.train(cfg, tmp_path / "run", resume="auto")
         assert checkpoint.load(tmp_path / "run/last.pth")["iteration"] == iteration
         assert ("raise its patience" in "".join(capsys.readouterr())) == is_told
@@ -134,7 +137,7 @@ def test_a_hook_sees_the_whole_run_after_resuming(tmp_path):
 
     for iterations in (1, 3):
         options = {"train.iterations": iterations, "train.evaluate_every": 5}
-        cfg = load_config(write_config(tmp_path), {**options, "train.lr_factors": []})
+        cfg = load_config(write_config(tmp_path, text=PLAIN), {**options, "train.lr_factors": []})
         cfg["custom_hooks"] = [{"type": "hooks/acme/ends"}]
         registry.train(cfg, tmp_path / "run", resume="auto")
     del registry.HOOKS.module_dict["hooks/acme/ends"]
@@ -170,7 +173,7 @@ def test_a_schedule_that_does_not_fit_its_run_is_described(schedule, note):
 )
 def test_what_cannot_work_is_refused_by_name_before_training(text, message, tmp_path):
     with pytest.raises(ConfigError, match=message):
-        registry.train(load_config(child(tmp_path, text)), tmp_path / "run")
+        registry.train(load_config(child(tmp_path, text, PLAIN)), tmp_path / "run")
     assert not (tmp_path / "run").exists()
 
 

@@ -120,7 +120,8 @@ def test_nothing_is_written(tmp_path):
     backbone = {"type": "encoders/timm_features", "name": "resnet10t", "num_landmarks": 3}
     file = tmp_path / "resnet.pth"
     torch.save(timm.create_model("resnet10t").state_dict(), file)
-    cfg = load_config("keypointgan_puppets", {"model.encoder": {**backbone, "weights": str(file)}})
+    options = {"width": 2, "model.encoder": {**backbone, "weights": str(file)}}
+    cfg = load_config("keypointgan_puppets", options)
     check_inputs(cfg, tmp_path / "runs" / "run", resuming=False)
     assert list(tmp_path.iterdir()) == [file]
 

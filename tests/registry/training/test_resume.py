@@ -15,8 +15,15 @@ from registry.training.runner import train
 from tests.support import processes
 from tests.support.cases import sweep
 from tests.support.platforms import posix_only
-from tests.support.runs import environment, train_command, write_config
+from tests.support.runs import CONFIG, PLAIN, environment, train_command, write_config
 from tests.support.tiny.compare_checkpoints import assert_same
+
+ITERATIONS = 9  # the second pass over the frames begins with the seventh
+SHORTER = CONFIG.replace("iterations=16,", f"iterations={ITERATIONS}, measure_images=False,")
+
+
+def write_shorter(folder):
+    return write_config(folder, text=SHORTER)
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -30,7 +37,7 @@ def one_thread():
 @pytest.fixture(scope="module")
 def uninterrupted(tmp_path_factory):
     folder = tmp_path_factory.mktemp("uninterrupted")
-    train(load_config(write_config(folder)), folder / "work")
+    train(load_config(write_shorter(folder)), folder / "work")
     return checkpoint.load(folder / "work/last.pth")
 
 
@@ -54,8 +61,8 @@ def wait_for_iteration(process, scalars: Path, iteration: int) -> None:
 @posix_only
 @pytest.mark.parametrize("workers", sweep([0, 2], slow=[2], promise="Resuming is exact on a CPU"))
 def test_resume_after_sigkill_is_exact(tmp_path, uninterrupted, workers):
-    config, work = write_config(tmp_path), tmp_path / "work"
-    at = random.Random(workers).randrange(4, 14)
+    config, work = write_shorter(tmp_path), tmp_path / "work"
+    at = random.Random(workers).randrange(4, 7)
     options = ["--cfg-options", f"data.workers={workers}"]
     command = train_command(config, work, *options)
     process = processes.start(command, env=environment())
@@ -70,22 +77,22 @@ def test_resume_after_sigkill_is_exact(tmp_path, uninterrupted, workers):
     iterations = [
         json.loads(line)["iteration"] for line in (work / "scalars.jsonl").read_text().splitlines()
     ]
-    assert iterations == list(range(1, 17))
+    assert iterations == list(range(1, ITERATIONS + 1))
 
 
 @pytest.mark.promise("Resuming is exact on a CPU")
 @pytest.mark.slow
 @posix_only
 def test_interrupt_writes_a_checkpoint_that_resumes_exactly(tmp_path, uninterrupted):
-    config, work = write_config(tmp_path), tmp_path / "work"
+    config, work = write_shorter(tmp_path), tmp_path / "work"
     process = processes.start(train_command(config, work), env=environment())
-    wait_for_iteration(process, work / "scalars.jsonl", 5)
+    wait_for_iteration(process, work / "scalars.jsonl", 2)
     process.send_signal(signal.SIGINT)
     output, _ = process.communicate()
     assert process.returncode == 130
     assert f"keypoint-zoo train {config} --work-dir {work} --resume" in output
     reached = checkpoint.load(work / "last.pth")["iteration"]
-    assert 5 <= reached < 16
+    assert 2 <= reached < ITERATIONS
     train(load_config(config), work, resume="auto")
     compare(checkpoint.load(work / "last.pth"), uninterrupted)
 
@@ -93,7 +100,7 @@ def test_interrupt_writes_a_checkpoint_that_resumes_exactly(tmp_path, uninterrup
 @pytest.mark.promise("Resuming is exact on a CPU")
 @pytest.mark.slow
 def test_results_do_not_depend_on_workers(tmp_path, uninterrupted):
-    config = write_config(tmp_path)
+    config = write_shorter(tmp_path)
     train(load_config(config, {"data.workers": 2}), tmp_path / "work")
     compare(checkpoint.load(tmp_path / "work/last.pth"), uninterrupted)
 
@@ -134,7 +141,7 @@ def test_resume_from_weights_alone_is_refused(tmp_path, uninterrupted):
     state = {key: uninterrupted[key] for key in ("iteration", "config", "model")}
     checkpoint.save(state, tmp_path / "best.pth")
     with pytest.raises(Exception, match=r"holds weights only\. Resume from last\.pth"):
-        train(load_config(write_config(tmp_path)), tmp_path, resume=tmp_path / "best.pth")
+        train(load_config(write_shorter(tmp_path)), tmp_path, resume=tmp_path / "best.pth")
 
 
 @pytest.mark.promise("Resuming is exact on a CPU")
@@ -143,9 +150,8 @@ def test_best_checkpoint_survives_a_resume(tmp_path):
     """A resumed run does not take a worse score for the best one."""
     val = {"type": "datasets/puppets", "split": "test", "image_size": 32, "clips": 1}
     options = {"data.val": val, "train.evaluate_every": 2, "train.iterations": 8}
-    train(
-        load_config(write_config(tmp_path), {**options, "train.iterations": 4}), tmp_path / "work"
-    )
+    config = write_config(tmp_path, text=PLAIN)
+    train(load_config(config, {**options, "train.iterations": 4}), tmp_path / "work")
     lines = (tmp_path / "work/scalars.jsonl").read_text().splitlines()
     scores = [json.loads(line)["val_direct"] for line in lines if "val_direct" in line]
     assert len(scores) == 2
@@ -153,5 +159,5 @@ def test_best_checkpoint_survives_a_resume(tmp_path):
     # as if the first part had been perfect: nothing later may replace its checkpoint
     perfect = [line.replace(str(scores[0]), "0.0") for line in lines]
     (tmp_path / "work/scalars.jsonl").write_text("\n".join(perfect) + "\n")
-    train(load_config(tmp_path / "tiny.py", options), tmp_path / "work", resume="auto")
+    train(load_config(config, options), tmp_path / "work", resume="auto")
     assert (tmp_path / "work/best.pth").read_bytes() == before

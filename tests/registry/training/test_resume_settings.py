@@ -16,6 +16,7 @@ CONFIG = "hourglass_puppets"
 OPTIONS = {"image_size": 32, "width": 4, "data.train.clips": 2, "evaluate": {}, "data.val": None}
 OPTIONS |= {"train.iterations": 2, "train.batch_size": 2, "train.lr": 0.125, "train.amp": False}
 OPTIONS |= {"train.panels_every": 0, "train.measure_images": False}
+OPTIONS |= {"model.encoder.stacks": 1, "model.encoder.depth": 1}
 
 
 @pytest.fixture(scope="module")

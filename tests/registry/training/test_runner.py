@@ -26,7 +26,7 @@ from registry.training.resume_checks import config_difference
 from registry.training.runner import Interrupted, resume_command, train, train_and_evaluate
 from registry.training.step import TrainModule
 from tests.support.platforms import posix_only
-from tests.support.runs import CONFIG, ROOT, write_config
+from tests.support.runs import PLAIN, ROOT, tiny_config, write_config
 
 # what is reported
 
@@ -118,7 +118,7 @@ def test_a_curve_of_little_is_an_image(lines):
 
 
 @pytest.fixture(scope="module")
-def video_run(tmp_path_factory):
+def video_run(tmp_path_factory, short_verdicts):
     """A run on a video without labels, by the path of its config, in another thread."""
     folder = tmp_path_factory.mktemp("video")
     rng = np.random.default_rng(0)
@@ -217,9 +217,7 @@ def test_twice_in_one_process_with_scores_printed(tmp_path, capsys):
 
 @pytest.mark.slow
 def test_a_model_with_a_pose_prior_is_not_offered_for_animation(tmp_path):
-    job = registry.train(
-        load_config(write_config(tmp_path), {"train.iterations": 1}), tmp_path / "a"
-    )
+    job = registry.train(tiny_config(tmp_path, iterations=1, measure_images=False), tmp_path / "a")
     assert "keypoint-zoo predict" in job.summary
     assert "keypoint-zoo animate" not in job.summary
 
@@ -234,7 +232,7 @@ def test_a_config_without_a_file_needs_a_folder(tmp_path):
 
 @pytest.mark.slow
 def test_an_interrupted_run_has_its_curve_and_says_how_to_resume(tmp_path, monkeypatch):
-    cfg = load_config(write_config(tmp_path))
+    cfg = load_config(write_config(tmp_path, text=PLAIN))
     monkeypatch.setattr(TrainLoop, "_agree_on_stop", lambda loop: loop.iter == 5)
     with pytest.raises(Interrupted) as caught:
         train_and_evaluate(cfg, tmp_path / "work")
@@ -265,7 +263,7 @@ def contents(folder):
 
 @pytest.mark.slow
 def test_a_refused_resume_changes_nothing(tmp_path):
-    config, work = write_config(tmp_path), tmp_path / "work"
+    config, work = write_config(tmp_path, text=PLAIN), tmp_path / "work"
     train(load_config(config, {"train.iterations": 3}), work)
     before = contents(work)
     for options, message in (
@@ -318,7 +316,7 @@ def test_the_learning_rate_goes_along_with_the_number_of_iterations(tmp_path, op
 
 @pytest.mark.slow
 def test_a_rate_that_is_not_lowered_in_time_is_said(tmp_path, capsys):
-    text = CONFIG.replace("((4, 1.0), (16, 0.1))", "((4, 1.0), (32, 0.5))")
+    text = PLAIN.replace("((4, 1.0), (16, 0.1))", "((4, 1.0), (32, 0.5))")
     train(load_config(write_config(tmp_path, text=text.replace("=16,", "=2,"))), tmp_path / "work")
     assert (
         "learning rate 0.001 times 1 at iteration 4, 0.5 at iteration 32 (train.lr_factors): at "

@@ -18,7 +18,7 @@ from registry.io import checkpoint
 from registry.training.runner import train
 from registry.training.trial.dry_run import dry_run
 from tests.support.cases import for_each
-from tests.support.runs import read_losses, start_two_ranks, train_command
+from tests.support.runs import FEW_LAYERS, read_losses, start_two_ranks, train_command
 
 LR = 0.01
 
@@ -108,9 +108,9 @@ class Rank(torch.nn.Module):
 def test_a_parameter_of_a_loss_follows_the_mean_gradient_of_all_processes(tmp_path):
     (tmp_path / "rank_loss.py").write_text(RANK_LOSS)
     (tmp_path / "mine.py").write_text(
-        '_base_ = "thewlis_puppets"\nplugins = ["rank_loss"]\nevaluate = dict(_delete_=True)\n'
-        'losses = dict(own=dict(type="losses/faults/rank"))\n'
-        f"train = dict(_delete_=True, iterations=1, batch_size=2, lr={LR}, measure_images=False)"
+        f'{FEW_LAYERS}plugins = ["rank_loss"]\ndata = dict(train={puppets(image_size=32)})\n'
+        'losses["own"] = dict(type="losses/faults/rank")\n'
+        f"train = dict(iterations=1, batch_size=2, lr={LR}, measure_images=False)"
     )
     words = train_command(tmp_path / "mine.py", tmp_path / "run", "--launcher", "pytorch")
     for process in start_two_ranks(words, PYTHONPATH=str(tmp_path)):

@@ -10,7 +10,7 @@ from components.layers.instance_norm import InstanceNorm
 from registry import ConfigError, load_config, train
 from registry.runtime.precision import use_precision
 from registry.training import loop
-from tests.support.runs import SHORTEST, read_losses, write_config
+from tests.support.runs import PLAIN, read_losses, tiny_config, write_config
 
 pytestmark = pytest.mark.slow
 
@@ -61,9 +61,9 @@ def test_a_run_compiles_its_losses_too(tmp_path, monkeypatch):
     monkeypatch.setattr(torch, "compile", partial(torch.compile, backend=record))
     losses = {}
     for compiles in False, True:
-        options = {"train.compile": compiles, "train.log_every": 1}
+        options = {"train.compile": compiles, "train.iterations": 2}
         folder = tmp_path / str(compiles)
-        train(load_config(write_config(tmp_path, text=SHORTEST), options), folder)
+        train(load_config(write_config(tmp_path, text=PLAIN), options), folder)
         losses[compiles] = read_losses(folder)
     [graph] = graphs
     assert "components/losses" in graph.replace("\\", "/")
@@ -73,7 +73,7 @@ def test_a_run_compiles_its_losses_too(tmp_path, monkeypatch):
 def test_compiling_and_checkpointing_are_refused_together(tmp_path):
     options = {"train.compile": True, "train.checkpointing": True}
     with pytest.raises(ConfigError, match=r"cannot be combined with train\.checkpointing"):
-        train(load_config(write_config(tmp_path, text=SHORTEST), options), tmp_path / "run")
+        train(load_config(write_config(tmp_path, text=PLAIN), options), tmp_path / "run")
 
 
 def test_cudnn_benchmark_holds_only_while_training(tmp_path, monkeypatch):
@@ -85,7 +85,6 @@ def test_cudnn_benchmark_holds_only_while_training(tmp_path, monkeypatch):
         return run_step(*arguments)
 
     monkeypatch.setattr(loop, "run_train_step", record)
-    cfg = load_config(write_config(tmp_path, text=SHORTEST), {"train.cudnn_benchmark": True})
-    train(cfg, tmp_path / "run")
+    train(tiny_config(tmp_path, PLAIN, cudnn_benchmark=True), tmp_path / "run")
     assert seen == [True, True]
     assert not torch.backends.cudnn.benchmark

@@ -13,14 +13,16 @@ from registry.training.optim.optimizer import describe_trained_losses
 from registry.training.runner import train
 from registry.training.step import ClippingOptimWrapper, TrainModule
 from registry.training.sync_batch_norm import synchronize_batch_norm
-from tests.support.runs import write_config
+from tests.support.runs import CONFIG, PLAIN, write_config
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
 
+STEPS_ONLY = {"panels_every": 0, "measure_images": False}
 
-def run(folder, **options):
-    cfg = load_config(write_config(folder), {f"train.{k}": v for k, v in options.items()})
-    return train(cfg, folder / "work")
+
+def run(folder, text=CONFIG, **options):
+    options = {f"train.{key}": value for key, value in options.items()}
+    return train(load_config(write_config(folder, text=text), options), folder / "work")
 
 
 def test_gradients_are_clipped_per_group_by_hand():
@@ -39,12 +41,12 @@ def test_gradients_are_clipped_per_group_by_hand():
 @pytest.mark.slow
 def test_bfloat16_trains_on_the_cpu_with_float32_weights(tmp_path, monkeypatch):
     monkeypatch.setattr("registry.training.step.fast_bfloat16", lambda device: True)
-    job = run(tmp_path, amp=True, iterations=3)
+    job = run(tmp_path, amp=True, iterations=2, **STEPS_ONLY)
     assert {p.dtype for p in job.module.parameters()} == {torch.float32}
     assert job.evaluated().bottleneck.encoder.head.weight.isfinite().all()
     # it really computed in bfloat16: the same run in float32 ends elsewhere, but near
     (tmp_path / "plain").mkdir()
-    plain = run(tmp_path / "plain", amp=False, iterations=3)
+    plain = run(tmp_path / "plain", amp=False, iterations=2, **STEPS_ONLY)
     pairs = list(zip(job.module.parameters(), plain.module.parameters()))
     assert any(not torch.equal(a, b) for a, b in pairs)
     assert max((a - b).abs().max().item() for a, b in pairs) < 0.01
@@ -53,9 +55,9 @@ def test_bfloat16_trains_on_the_cpu_with_float32_weights(tmp_path, monkeypatch):
 @pytest.mark.slow
 def test_group_options_reach_their_group(tmp_path):
     """A critic with rate zero keeps its weights while the generator moves."""
-    start = run(tmp_path, iterations=1, lr=0.0).module.pipeline.state_dict()
+    start = run(tmp_path, iterations=1, lr=0.0, **STEPS_ONLY).module.pipeline.state_dict()
     (tmp_path / "b").mkdir()
-    end = run(tmp_path / "b", iterations=3, groups={"prior": {"lr": 0.0}})
+    end = run(tmp_path / "b", iterations=2, groups={"prior": {"lr": 0.0}}, **STEPS_ONLY)
     end = end.module.pipeline.state_dict()
     critic = [k for k in start if k.startswith("prior.critic")]
     encoder = [k for k in start if k.startswith("encoder") and k.endswith("weight")]
@@ -80,9 +82,9 @@ def test_averaged_weights_by_hand(tmp_path):
     """ema = decay * ema + (1 - decay) * weights, from the weights after the first step on."""
     (tmp_path / "one").mkdir()
     (tmp_path / "two").mkdir()
-    one = run(tmp_path / "one", iterations=1, ema=0.75)
-    two = run(tmp_path / "two", iterations=2, ema=0.75, lr_factors=[])
-    name = "encoder.neck.weight"
+    one = run(tmp_path / "one", PLAIN, iterations=1, ema=0.75)
+    two = run(tmp_path / "two", PLAIN, iterations=2, ema=0.75, lr_factors=[])
+    name = "encoder.net.head.weight"
     first = one.module.pipeline.state_dict()[name]
     second = two.module.pipeline.state_dict()[name]
     expected = 0.75 * first + 0.25 * second
@@ -95,7 +97,7 @@ def test_averaged_weights_by_hand(tmp_path):
 @pytest.mark.parametrize("ema", [None, 0.5])
 def test_the_job_finds_what_the_saved_model_finds(tmp_path, ema):
     # such as in the images of a run without scores
-    found = run(tmp_path, iterations=2, ema=ema).evaluated()
+    found = run(tmp_path, PLAIN, iterations=2, ema=ema).evaluated()
     images = torch.rand(3, 3, 32, 32, generator=torch.Generator().manual_seed(0))
     xy, expected = (m.predict(images).landmarks.xy for m in (found, zoo.load(tmp_path / "work")))
     torch.testing.assert_close(xy, expected)
@@ -103,7 +105,7 @@ def test_the_job_finds_what_the_saved_model_finds(tmp_path, ema):
 
 @pytest.mark.slow
 def test_the_work_directory_holds_only_our_files(tmp_path):
-    run(tmp_path, iterations=2)
+    run(tmp_path, PLAIN, iterations=2)
     names = {path.name for path in (tmp_path / "work").iterdir()} - {"tensorboard"}
     files = {"config.json", "log.txt", "scalars.jsonl", "curve.png", "panels", "last.pth"}
     files |= {"usual.json", "training.png", "made_from.json", "record.json"}
