@@ -25,6 +25,7 @@ NARROW_BBC = {"image_size": 32, "width": 4, "num_landmarks": 3, **QUIET}
 NARROW_BBC |= {"data.train": PUPPETS, "data.fit": None, "data.test": None, "data.workers": 0}
 NARROW_BBC |= {"losses.perceptual.weights": "random", "losses.perceptual.tap_weights": (0.03, 1.0)}
 NARROW_BBC |= {"losses.perceptual.taps": ("conv1_1", "input")}
+NARROW_BBC |= {"losses.perceptual.width": 2}
 NARROW_BBC |= {"model.encoder.stem_width": 2, "model.appearance_encoder.features": 8}
 NARROW_BBC |= {"model.appearance_encoder.out_channels": 4, "model.decoder.appearance_channels": 4}
 SMALL = {"image_size": 32, "width": 4, "data.train.clips": 2, "train.amp": False, **QUIET}
