@@ -75,9 +75,11 @@ class Role(Registry):  # type: ignore[misc]
                 other_roles = [role.name for role in ROLES.values() if key in role.names()]
                 if other_roles:
                     raise ConfigError(f"'{key}' is one of {other_roles[0]}, not of {self.name}.")
-                raise ConfigError(
-                    f"there is no {self.singular} '{key}'.{did_you_mean(key, self.names())}"
-                )
+                message = f"there is no {self.singular} '{key}'.{did_you_mean(key, self.names())}"
+                prefix = key.rpartition("/")[0] + "/"  # such as encoders/acme/
+                if not any(name.startswith(prefix) for name in self.names()) and key.count("/") > 1:
+                    message += " Install the plugin that provides it, or import its module."
+                raise ConfigError(message)
             if module := find_part_module(key):
                 check_origin(module.partition(".")[0])
                 importlib.import_module(module)

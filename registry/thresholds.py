@@ -17,6 +17,7 @@ MAX_FRAMES = 16384
 MAX_FLOW_INTERVAL = 64
 RANGES: dict[str, tuple[float, float]] = {
     "high_instance_score": (0.001, 1),
+    "clear_keypoint_score": (0, 1),
     "clear_zoom_score": (0, 1),
     "chunk_frames": (1, 1024),
     "max_chunk_megapixels": (0, 256),

@@ -8,6 +8,7 @@ import zipfile
 
 import pytest
 
+import registry
 from tests.support.venvs import OFFLINE, ROOT, make_venv, pip, run, run_forked
 
 ACME = '''
@@ -265,3 +266,8 @@ def test_a_config_trains_with_the_plugin(python, tmp_path):
     saved = json.loads((tmp_path / "run" / "config.json").read_text())
     assert saved["model"]["appearance_encoder"]["type"] == "encoders/acme/tiny_net"
     assert (tmp_path / "run" / "last.pth").is_file()
+
+
+def test_a_name_of_a_missing_plugin_says_to_install_that():
+    with pytest.raises(registry.ConfigError, match="Install the plugin that provides it"):
+        registry.build({"type": "detectors/nobody/blob"})

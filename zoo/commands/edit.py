@@ -8,9 +8,9 @@ by pixels of one image and write the result:
 The start of several names moves them together: --move lower_lip:0,12.
 
 --layer all shows the image, its landmarks, heatmaps, part maps, mask,
-foreground, background and render side by side. factorized-people, the models
-that find a head, and the configs named *_warp, *_subject or *_clip render at
-the image's size; only they take --box, which chooses among several heads.
+foreground, background and render side by side. Models that find their subject,
+and the configs named *_warp, *_subject or *_clip, render at the image's size;
+only they take --box, which chooses among several heads.
 """
 
 import re

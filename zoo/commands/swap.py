@@ -2,8 +2,8 @@
 
 The result is a grid: the poses above, the appearances on the left. For a whole
 video in another image's appearance: keypoint-zoo animate.
-factorized-people, the models that find a head, and the configs named *_warp,
-*_subject or *_clip render each image at its size; only they take --box.
+Models that find their subject, and the configs named *_warp, *_subject or
+*_clip, render each image at its size; only they take --box.
 """
 
 from typing import Any

@@ -184,9 +184,12 @@ def export(
             draft.replace(target)
     if takes_crops:
         reason = " The model's detector, which finds these crops, is not exported." * has_detector
+        result = (
+            "draws such a crop" if part == "renderer" else "gives points in [-1, 1] of the crop"
+        )
         write_line(
-            f"{out} takes square crops around one subject each, not whole frames, and gives "
-            f"points in [-1, 1] of the crop.{reason}"
+            f"{out} takes square crops around one subject each, not whole frames, and "
+            f"{result}.{reason}"
         )
     elif framing and not has_same_geometry(framing, {}):
         write_line(f"{out} takes frames as the model has learned them: {summarize(framing)}.")

@@ -431,3 +431,9 @@ def test_rendering_changes_nothing_it_is_given():
     assert render(cfg, table) == render(cfg, table)
     assert (cfg, table) == before
     assert json.dumps(table)
+
+
+def test_the_card_names_a_subject_finder_that_the_package_lacks():
+    cfg = config()
+    cfg["preprocess"]["finder"] = {"type": "detectors/acme/blob"}
+    assert "needs the author's component `detectors/acme/blob`" in render(cfg)

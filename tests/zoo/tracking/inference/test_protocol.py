@@ -78,6 +78,7 @@ def test_thresholds_change_the_result_and_are_stored_with_a_model(tmp_path):
     [
         ({"max_shif": 1}, "Did you mean 'max_shift'"),
         ({"check_interval": 8}, "no longer exists. Leave it out"),
+        ({"clear_keypoint_score": 2.0}, "from 0 to 1, or None"),
         ({"chunk_frames": 0}, "whole number from 1"),
         ({"detection_interval": 2.5}, "whole number"),
         ({"min_instance_score": float("nan")}, "number from 0"),

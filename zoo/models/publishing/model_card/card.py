@@ -281,7 +281,8 @@ def _find_own_components(config: Mapping[str, Any]) -> list[str]:
     known |= {plugin["component"] for plugin in config["plugins"]}
     names = [part["type"] for part in config["components"].values()]
     # Further down, a type without a role may be a setting, such as that of a norm.
-    names += re.findall(r'"type": "(\w+/[\w/]+)"', json.dumps(config["architecture"]))
+    nodes = [config["architecture"], config["preprocess"].get("finder")]
+    names += re.findall(r'"type": "(\w+/[\w/]+)"', json.dumps(nodes))
     return [name for name in dict.fromkeys(names) if name not in known]
 
 
