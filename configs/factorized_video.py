@@ -82,6 +82,7 @@ data = dict(
     ],
 )
 train = dict(
+    teacher="discovery_teacher",
     iterations=2000,
     batch_size=8,
     lr=5e-3,

@@ -56,4 +56,5 @@ data = dict(
         ),
     ],
 )
+train = dict(teacher="discovery_teacher")
 evaluate = dict(_delete_=True, metrics=dict(regression=dict(type="metrics/regression")))

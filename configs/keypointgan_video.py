@@ -20,13 +20,14 @@ image_size = 64
 keypoint_names = "prior"  # which also sets num_landmarks, and the empty edges
 num_landmarks = 4
 width = 16
+encoder_width = 8
 regressor_width = 8
-critic_width = 32
+critic_width = 16
 edges = ()
 
 model = dict(
     type="pipelines/reconstruction",
-    encoder=dict(type="encoders/image_to_skeleton", width=width),
+    encoder=dict(type="encoders/image_to_skeleton", width=encoder_width),
     bottleneck=dict(
         type="bottlenecks/skeleton_regressor",
         encoder=dict(
@@ -64,7 +65,7 @@ losses = dict(
         # of the VGG that weights="random" or "torchvision" selects instead
         width=16,
     ),
-    adversarial=dict(type="losses/adversarial", weight=10.0),
+    adversarial=dict(type="losses/adversarial", weight=1.0),
     critic=dict(type="losses/critic"),
     redraw=dict(type="losses/redraw", weight=0.1),
     points=dict(type="losses/prior_points", weight=0.9),
@@ -104,14 +105,16 @@ data = dict(
     optional=("fit", "test"),
 )
 train = dict(
+    teacher="keypointgan_teacher",
     iterations=2000,
-    batch_size=8,
-    lr=3e-4,
-    betas=(0.5, 0.999),
+    batch_size=4,
+    lr=2e-3,
+    muon=10.0,
+    betas=(0.7, 0.99),
     clip=1.0,
     amp=True,
-    ema=0.99,
-    lr_factors=((1400, 1.0), (2000, 0.02)),
+    ema=0.9,
+    lr_factors=((800, 1.0), (2000, 0.02)),
     init=dict(bottleneck="keypointgan_video_regressor"),
     panels_every=250,
     checkpoint_every=250,

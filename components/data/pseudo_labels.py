@@ -16,6 +16,7 @@ from components.ops.tps import Spline
 from components.ops.warp import warp
 from registry.contract import Batch, need
 from registry.data.loader import RunCache, evenly_spaced, sample_fixed, select_extra
+from registry.image_size import ImageSize, as_pair
 from registry.type_aliases import Array
 
 NUM_TEACHER_VIEWS = 4
@@ -33,7 +34,7 @@ class PseudoLabelled:
         teacher_fingerprint: identifies its weights; part of the cache key.
         device: on which it runs.
         cache: of the run.
-        size: side to which the images are reduced after they have been labelled.
+        size: side, or (height, width), to which the labelled images are reduced.
 
     Attributes:
         pseudo_labelled: tells the loader that its keypoints are no annotations to be withheld.
@@ -48,7 +49,7 @@ class PseudoLabelled:
         teacher_fingerprint: str,
         device: torch.device,
         cache: RunCache,
-        size: int,
+        size: ImageSize,
     ) -> None:
         self.dataset, self.size = dataset, size
         self.indices = evenly_spaced(len(dataset), cache.train_size)
@@ -65,7 +66,7 @@ class PseudoLabelled:
         return len(self.indices)
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
-        """Return target and source, the same (size, size, 3) uint8 image, and keypoints (K, 2)."""
+        """Return target and source, the same uint8 image of that size, and keypoints (K, 2)."""
         item = sample_fixed(self.dataset, self.indices[index])
         pixels = torch.tensor(item["target"])
         small = shrink(pixels.movedim(-1, 0)[None].float(), self.size)[0].movedim(0, -1)
@@ -109,9 +110,10 @@ def label_views(
     return Batch(driving=views, keypoints=keypoints, visible=(keypoints.abs() <= 1).all(-1).float())
 
 
-def shrink(images: Tensor, size: int) -> Tensor:
-    """Resize images (B, 3, H, W) to (B, 3, size, size) by averaging."""
-    return images if images.shape[-2:] == (size, size) else F.adaptive_avg_pool2d(images, size)
+def shrink(images: Tensor, size: ImageSize) -> Tensor:
+    """Resize images (B, 3, H, W) to a side, or to (height, width), by averaging."""
+    shape = as_pair(size)
+    return images if images.shape[-2:] == shape else F.adaptive_avg_pool2d(images, shape)
 
 
 def select_labels(views: Array, *, max_distance: float = np.inf, min_score: Any = 0.0) -> Array:

@@ -217,6 +217,7 @@ class KeypointScore:
         self.targets: list[Array] = []
         self.image_sizes: list[Array] = []
         self.names: list[str] = []
+        self.baseline_scores: dict[str, Array] = {}  # of each frame, for paired differences
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch: landmarks; keypoints, size, name."""
@@ -318,6 +319,15 @@ class KeypointScore:
         targets = self._scored_targets()
         missing = np.isfinite(targets) & ~np.isfinite(points)
         return float("nan") if missing.any() else float(self.row(points)["value"])
+
+    def keep_baseline(self, name: str, points: Array, of_landmarks: bool = False) -> None:
+        """Store the frame scores of a baseline's points, which are given as for :meth:`score`."""
+        points = select_points(points, self.landmarks if of_landmarks else self.keypoints)
+        self.baseline_scores[name] = self.frame_scores(points)
+
+    def keep_network(self, name: str, metric: KeypointScore) -> None:
+        """Store the frame scores of a copy of this metric, which has seen another network."""
+        self.baseline_scores[name] = metric.frame_scores(metric.matched()[0])
 
 
 def select_points(points: Array, chosen: Sequence[int] | None) -> Array:

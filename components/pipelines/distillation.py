@@ -14,6 +14,7 @@ from components.wiring.connections import connect_detector
 from registry.contract import Batch, Landmarks, Outputs, need, nested
 from registry.data.loader import RunCache
 from registry.errors import ConfigError, prefix_errors
+from registry.image_size import ImageSize
 from registry.protocols import BatchPredictor, Bottleneck, Encoder, Pipeline, ShapePrior
 from registry.roles import PIPELINES
 
@@ -31,8 +32,8 @@ class Distillation(BasePipeline):
     Args:
         encoder: the student; maps an image to maps of landmarks.
         bottleneck: converts the encoder's maps to landmarks.
-        input_size: side to which images, which come at the teacher's size, are downsampled for the
-            student.
+        input_size: side, or (height, width), to which images are downsampled for the student; they
+            come at the teacher's size.
         teacher: a trained pipeline, whose weights come from ``train.init``.
         edges: limbs between the landmarks, for drawings and tables.
         prior: turns the teacher's landmarks into the keypoints of the poses in ``data.prior``,
@@ -52,7 +53,7 @@ class Distillation(BasePipeline):
         *,
         encoder: Encoder,
         bottleneck: Bottleneck,
-        input_size: int,
+        input_size: ImageSize,
         teacher: Pipeline | None = None,
         edges: Sequence[Sequence[int]] = (),
         prior: ShapePrior | None = None,
@@ -69,13 +70,14 @@ class Distillation(BasePipeline):
 
     def forward(self, batch: Batch) -> Outputs:
         """Detect the landmarks of the driving image, beside those of the teacher."""
-        driving = need(batch, "driving")
-        target = None
-        if self.teacher is not None:
-            # keypoints are the teacher's once `prepare` has run
-            xy = self._teach(driving) if batch.keypoints is None else batch.keypoints
-            target = Landmarks(xy=xy)
-        return Outputs(landmarks=self.find_landmarks(driving), teacher_landmarks=target)
+        target = None if self.teacher is None else self._find_target(batch)
+        landmarks = self.find_landmarks(need(batch, "driving"))
+        return Outputs(landmarks=landmarks, teacher_landmarks=target)
+
+    def _find_target(self, batch: Batch) -> Landmarks:
+        # keypoints are the teacher's once `prepare` has run
+        xy = self._teach(need(batch, "driving")) if batch.keypoints is None else batch.keypoints
+        return Landmarks(xy=xy)
 
     def find_landmarks(self, images: Tensor) -> Landmarks:
         """Return the landmarks (B, K, 2) of images (B, 3, H, W), found at the ``input_size``."""

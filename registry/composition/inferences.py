@@ -24,6 +24,7 @@ MESSAGES = {
     "init_dropped": "{key} is dropped: the weights of {config} no longer fit",
     "init_unchanged": "{error} So its model stays as it is.",
     "init_value": "{key} = {value!r}, as the weights of train.init were trained",
+    "teacher_dropped": "{key} is dropped, since the encoder starts from other weights",
     "top_view": "{key} = {value}, since the subject of data.train is seen from above",
     "total_dropped": (
         "{key}={total} is dropped, since train.batch_size={batch_size} sets the items per step and "

@@ -28,6 +28,7 @@ from registry.config.runner_keys import RUNNER_KEYS
 from registry.errors import ConfigError
 
 OPTION_PREFIX = "origins."
+GUIDED_START = "guided_start"  # the init config that train.teacher adds
 DATA_ROOT_KEYS = ("data.train.root", "data.train.frame_dataset.root")
 # They say which frames a dataset reads, and how these become images.
 FRAME_ARGUMENTS = ("root", "split", "include", "exclude", "half", "crop", "fit")

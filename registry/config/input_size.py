@@ -115,8 +115,12 @@ def _find_sizes(cfg: Mapping[str, Any]) -> tuple[dict[str, ImageSize], list[Imag
     """
     sizes = {}
     foreign_pairs = []
+    resized: tuple[str, ...] = ()  # the parts that their pipeline gives smaller images
     for section in IMAGE_SECTIONS:
         for path, cls, arguments in _iter_nodes(get_node(cfg, section), section):
+            resized += tuple(f"{path}.{part}." for part in getattr(cls, "resized_parts", ()))
+            if f"{path}.".startswith(resized):
+                continue
             if (size := _parse_size(arguments.get("image_size"))) is None:
                 continue
             if is_pair(arguments["image_size"]) and not (cls and is_shipped(cls)):

@@ -18,7 +18,7 @@ from mmengine.config import Config
 
 from registry import plugins
 from registry.composition.inferences import add_inferences, inference
-from registry.config import init_from, swaps
+from registry.config import guided_start, init_from, swaps
 from registry.config.class_names import with_registered_names
 from registry.config.data_override import locate_data, read_with_data, root_options
 from registry.config.edits import Edit, drop_inherited_arguments, walk
@@ -242,8 +242,25 @@ def _resolve_config(
     resolve = partial(
         _resolve_config, data=data, saved_dirs=saved_dirs, recipe_options=part_options
     )
+    stored_start = embedded.get(init_from.GUIDED_START, {})
+    # a saved config keeps the start that it had
+    is_changed = files or options or data or not guided_start.follows_teacher(cfg, stored_start)
+    if is_changed:
+        guided_start.remove_start(cfg)
     resolver = InitConfigResolver(resolve, source, data, files, edits, chain)
-    init_configs = resolver.resolve_all(cfg, embedded, options, part_options)
+    init_options = guided_start.without_start_options(options, cfg)
+    init_configs = resolver.resolve_all(cfg, embedded, init_options, part_options)
+    if is_changed and cfg["train"].get("teacher"):
+        if init_from.GUIDED_START in chain:
+            raise ConfigError("train.teacher: a teacher cannot have a teacher of its own.")
+        start = guided_start.GuidedStart(
+            partial(resolve, data=None, chain=(*chain, init_from.GUIDED_START)),
+            [file.parent for file in files],
+            stored_start,
+            options,
+            edits[-1],
+        )
+        init_configs[init_from.GUIDED_START] = start.add_to(cfg, init_configs)
     return {**cfg, "origins": init_configs} if init_configs else cfg
 
 

@@ -108,6 +108,11 @@ class Train:
             (``{"bottleneck": "keypointgan_h36m_regressor"}``), trained first if necessary;
             or a run's folder, a ``.pth`` file, an entry of the zoo or a package.
             Add ``":part"`` if the part has another name there.
+        teacher: a config that finds landmarks without labels, such as ``discovery_teacher``. It
+            is trained first on the same frames, and the encoder learns its landmarks before the
+            run; see :mod:`registry.config.guided_start`. None starts from random weights.
+        taught_lr: factor on the learning rate of the parts that the teacher has taught. They
+            also rest for the first third of the run, while the decoder learns to draw.
         amp: autocast the pipeline and the perceptual networks to bfloat16.
         compile: compile the pipeline and the losses with torch.compile; on a GPU, also replay
             them as CUDA graphs, unless ``fsdp`` is set.
@@ -141,6 +146,8 @@ class Train:
     lr_factors: Sequence[tuple[float, float]] = ()
     ema: float | None = None
     init: Mapping[str, str] = field(default_factory=dict)
+    teacher: str | None = None
+    taught_lr: float = 0.1
     amp: bool = False
     compile: bool = False
     sync_batch_norm: bool = False

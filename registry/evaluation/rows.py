@@ -17,6 +17,7 @@ from registry.evaluation.results_table import RIDGE_KEY, store_notes
 from registry.findings import Finding
 from registry.protocols import Metric
 from registry.runtime.precision import PRECISION_KEY
+from registry.signatures import call_optional
 
 
 @dataclass
@@ -89,6 +90,7 @@ def _score_beside_baselines(name: str, scores: Scores, datasets: LazyDatasets) -
     if scores.keeps_baseline_extra:
         row["baseline_extra"] = {key: result.get("extra", {}) for key, result in results.items()}
     for key, result in results.items():  # compare like with like
+        call_optional(metric, "keep_network", key, scores.baselines[key][name])
         if RIDGE_KEY in result.get("extra", {}):
             row["extra"][f"{key} {RIDGE_KEY}"] = result["extra"][RIDGE_KEY]
     return row
@@ -113,6 +115,8 @@ def _score_baselines(
         if points is not None and math.isnan(value):
             note = "a scored keypoint is not annotated in any frame of data.fit"
         values[name] = None if math.isnan(value) else value
+        if values[name] is not None:
+            call_optional(metric, "keep_baseline", name, points, from_prior)
         if note:
             notes[name] = note
     return values, notes

@@ -27,6 +27,7 @@ SLOTS = {
 }
 # These stand in for the poses, from which that config takes its limbs.
 STAND_INS = {KEYPOINTGAN: {"keypoint_names": list("abcd"), "edges": [[0, 1], [1, 2], [2, 3]]}}
+NO_FIRST_STAGES = {"train.init": {}, "train.teacher": None}  # they would only follow the swap
 SIZE_ARGUMENTS = ("num_landmarks", "image_size", "features", "_channels")  # follow the neighbours
 COMMON_BATCH_FIELDS = ("batch.source", "batch.driving", "batch.target")
 
@@ -54,8 +55,7 @@ def try_in_configs(node: Mapping[str, Any], role: str) -> Iterator[tuple[str, st
 def _find_problem(config: str, options: Mapping[str, Any], reads: tuple[str, ...]) -> str:
     try:
         with without_trace():
-            # Without its first stage, which would only be loaded to follow the swap.
-            cfg = load_config(config, {**STAND_INS.get(config, {}), "train.init": {}, **options})
+            cfg = load_config(config, {**STAND_INS.get(config, {}), **NO_FIRST_STAGES, **options})
             draft = make_draft(cfg, get_probe_size(cfg) or 0)
             connect(draft)
             run_model(draft)

@@ -26,6 +26,9 @@ from registry.training.job_state import TrainingState
 from registry.training.optim.optimizer import lr_factor
 from registry.training.step import TrainModule
 
+# Of a run: an untrained decoder or critic would undo what train.teacher has taught the encoder.
+RESTING_SHARE = 1 / 3
+
 
 @dataclass(frozen=True, slots=True, eq=False, repr=False)
 class Job:
@@ -145,6 +148,9 @@ class Job:
 
     def set_lr(self, optimizer: torch.optim.Optimizer, iteration: int) -> None:
         """Set each parameter group's learning rate, which depends only on the iteration."""
+        for group in optimizer.param_groups:
+            if group.get("is_taught"):
+                group["rests"] = iteration < RESTING_SHARE * self.settings.iterations
         if "param_scheduler" in self.setup.runner_settings:  # mmengine's hook sets it
             return
         factor = lr_factor(self.settings.lr_factors, iteration)

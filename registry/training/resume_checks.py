@@ -37,7 +37,7 @@ FREE_ON_RESUME = (
     *("train.iterations", "train.lr", "train.lr_factors", "param_scheduler", "train.groups"),
     *("train.betas", "train.weight_decay", "train.init", "train.hooks", "custom_hooks"),
     *("train.clip", "train.clip_each", "train.clip_largest", "optim_wrapper.clip_grad"),
-    *("train.amp", "train.micro_batches", "train.sync_batch_norm"),
+    *("train.amp", "train.micro_batches", "train.sync_batch_norm", "train.taught_lr"),
 )
 
 

@@ -48,6 +48,7 @@ from registry.training.work_dir import (
     parse_resume,
     remove_results,
     save_config,
+    take_turn,
 )
 
 OPEN_FILES = 4096  # each tensor from a loader process holds a file descriptor until it is freed
@@ -200,10 +201,11 @@ def train_init_stages(
     """Train all stages but the last, in order, each under the lock of its own folder."""
     *init_stages, last = stages
     for stage in init_stages:
-        stage.work_dir = stage.find_dir() if stage.find_dir else stage.work_dir
-        last.say(f"train.init: training {stage.work_dir.name} first, for the initial weights")
-        with training_context(stage.work_dir, launcher, None) as cleanup:
-            _train(_build_job(stage, find_weights), stage, cleanup)
+        with take_turn(stage.turn_file):
+            stage.work_dir = stage.find_dir() if stage.find_dir else stage.work_dir
+            last.say(f"train.init: training {stage.work_dir.name} first, for the initial weights")
+            with stage.name_errors(), training_context(stage.work_dir, launcher, None) as cleanup:
+                _train(_build_job(stage, find_weights), stage, cleanup)
 
 
 def _build_job(stage: Stage, find_weights: FindWeights | None) -> Job:

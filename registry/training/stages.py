@@ -6,6 +6,7 @@ An init config is a config that ``train.init`` names as a source of initial weig
 import hashlib
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -15,12 +16,15 @@ from registry.config import init_from
 from registry.config.files import read_config
 from registry.config.sections import is_recipe
 from registry.data.loader import LazyDatasets
+from registry.errors import ConfigError
 from registry.io import checkpoint, provenance
+from registry.io.folders import lock_file_of
 from registry.runtime.distributed import log_rank_zero
 from registry.training.resume_checks import config_difference, get_init_configs, relevant_values
 from registry.training.work_dir import find_resume_checkpoint
 
 DIGEST_LENGTH = 8  # hexadecimal digits in the name of a folder
+START_PREFIX = f"{init_from.OPTION_PREFIX}{init_from.GUIDED_START}."
 
 Config = Mapping[str, Any]
 
@@ -36,6 +40,7 @@ class Stage:
         prefix: the prefix of the config's keys in ``--cfg-options``, such as ``origins.NAME.``.
         find_dir: for an init config, chooses the folder again just before training, since another
             run may have taken the planned one.
+        turn_file: for an init config, the lock for which commands wait that train one of its name.
         is_new: whether there is no checkpoint to resume from.
         pending: the folders of the stage's init configs that are still to be trained, by name.
         datasets: the datasets that preflight has built; kept only for the first stage.
@@ -52,6 +57,7 @@ class Stage:
     draws: bool = False
     prefix: str = ""
     find_dir: Callable[[], Path] | None = None
+    turn_file: Path | None = None
     is_new: bool = True
     pending: dict[str, Path] = field(default_factory=dict)
     datasets: LazyDatasets | None = None
@@ -63,6 +69,20 @@ class Stage:
         """Print a line, and keep it for the log."""
         self.messages.append(message)
         log_rank_zero(message)
+
+    @contextmanager
+    def name_errors(self) -> Iterator[None]:
+        """Prefix a ConfigError with the key of the init config that caused it."""
+        try:
+            yield
+        except ConfigError as error:
+            if not self.prefix:
+                raise
+            message = f"{self.prefix.rstrip('.')}: {error}"
+            taught, is_start, _ = self.prefix.partition(START_PREFIX)
+            if is_start:
+                message += f"\nTo train without a teacher: --cfg-options {taught}train.teacher=None"
+            raise ConfigError(message) from error.__cause__ or error
 
 
 def list_stages(stage: Stage, planned: dict[Path, Config] | None = None) -> list[Stage]:
@@ -94,6 +114,7 @@ def list_stages(stage: Stage, planned: dict[Path, Config] | None = None) -> list
         prefix = f"{stage.prefix}{init_from.OPTION_PREFIX}{name}."
         find_dir = partial(_find_init_dir, name, stage.cfg["origins"][name], folder.parent, planned)
         init_stage = Stage(init_cfg, folder, stage.init_root, prefix=prefix, find_dir=find_dir)
+        init_stage.turn_file = lock_file_of(folder.with_name(name))
         init_stage.name = name if stage.name and init_cfg == stage.cfg["origins"][name] else None
         earlier += list_stages(init_stage, planned)
     return [*earlier, stage]

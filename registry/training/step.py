@@ -221,6 +221,9 @@ class ClippingOptimWrapper(OptimWrapper):  # type: ignore[misc]
         Raises:
             FloatingPointError: a gradient is not finite; the weights are unchanged.
         """
+        for group in self.optimizer.param_groups:
+            for parameter in group["params"] if group.get("rests") else ():
+                parameter.grad = None
         # paramwise_cfg may split a parameter group; its parts share a name and are clipped together
         for _, parts in groupby(self.optimizer.param_groups, lambda g: g.get("name", id(g))):
             group, *others = parts

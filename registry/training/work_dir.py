@@ -16,9 +16,11 @@ from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.atomic import write_json
 from registry.io.folders import claim_folder
+from registry.io.locks import exclusive_lock
 from registry.io.provenance import RELEASE
 from registry.migrations.configs import RELEASE_KEY
 from registry.runtime.device import select_device
+from registry.runtime.distributed import cpu_barrier, log_rank_zero
 from registry.runtime.modules import to_channels_last
 from registry.type_aliases import PathLike
 
@@ -65,6 +67,25 @@ def lock_work_dir(work_dir: Path) -> Iterator[None]:
             dist.broadcast_object_list(errors)
         if errors[0] is not None:
             raise errors[0]
+        yield
+
+
+@contextlib.contextmanager
+def take_turn(lock_file: Path | None) -> Iterator[None]:
+    """Wait until no other command holds a lock, and hold it; all processes must call this.
+
+    Two commands would otherwise choose the same free folder for their first stages.
+    """
+    rank, world_size = get_dist_info()
+    with contextlib.ExitStack() as stack:
+        if lock_file is not None and rank == 0:
+            try:
+                stack.enter_context(exclusive_lock(lock_file, busy="{}"))
+            except ConfigError as holder:
+                log_rank_zero(f"train.init: waiting for the same first stage of {holder}")
+                stack.enter_context(exclusive_lock(lock_file))
+        if world_size > 1:
+            cpu_barrier()
         yield
 
 

@@ -9,7 +9,7 @@ from components.data.formats.pts import FACE_GROUPS, FACE_NAMES
 from registry.build import build, get_slot, is_component, is_setting, resolve
 from registry.composition.published import training_only_arguments
 from registry.config.edits import walk
-from registry.config.init_from import split_reference
+from registry.config.init_from import GUIDED_START, split_reference
 from registry.config.input_size import get_image_size
 from registry.config.prior_skeleton import FROM_PRIOR
 from registry.contract import Landmarks
@@ -66,8 +66,9 @@ def pretrained_backbones(cfg: Mapping[str, Any]) -> list[dict[str, str]]:
     """Return the parts of a config's model that start from third-party pretrained weights.
 
     A part that ``train.init`` initialises inherits the backbones of that config, at any depth. A
-    model that wraps a trained one lists the latter's in the config's ``pretrained_backbones``; see
-    :func:`nested_backbones`. Training adds there the models of the zoo that it starts from.
+    ``train.teacher`` counts as the part ``teacher``. A model that wraps a trained one lists the
+    latter's in the config's ``pretrained_backbones``; see :func:`nested_backbones`. Training adds
+    there the models of the zoo that it starts from.
 
     Returns:
         For each: ``part``, its dotted path in the model, and ``name``; where known also
@@ -130,6 +131,8 @@ def _find_backbones(cfg: Mapping[str, Any]) -> dict[tuple[str, ...], dict[str, s
                 backbones[target_path + path[len(source_path) :]] = info
             elif source_path[: len(path)] == path:  # only some of its layers are copied
                 backbones[target_path] = info
+            elif name == GUIDED_START and path[0] == "teacher":
+                backbones[path] = info
     return backbones
 
 

@@ -5,7 +5,7 @@ difference on the same frames, whose interval is therefore narrower.
 """
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +18,8 @@ from zoo.formatting import format_number, to_json
 from zoo.reports.html_pages import Table
 
 FRAME_SCORES_FILE = "frame_scores.json"
+START = "start"  # the baseline with a run's weights before its first step
+OWN_START = "its start"  # as a reference
 MIN_CLIPS = 5  # fewer are cut into so many stretches
 EXPLANATION = (
     "Each difference is measured on the same test frames. Its interval covers the choice of the "
@@ -45,19 +47,27 @@ def collect_frame_scores(
                 "higher_is_better": row["higher_is_better"],
                 "frames": metric.names,
                 "scores": to_json(metric.frame_scores(metric.matched()[0]).tolist()),
+                "baselines": to_json({k: v.tolist() for k, v in metric.baseline_scores.items()}),
             }
     return collected
 
 
 def find_differences(
-    results: Sequence[Mapping[str, Any]], references: Mapping[str, str], out: Path
+    results: Sequence[Mapping[str, Any]],
+    references: Mapping[str, str],
+    out: Path,
+    switches: Collection[str] = (),
 ) -> list[dict[str, Any]]:
     """Return each group's scores minus those of its reference, on the frames that both have scored.
+
+    Further rows follow these. They pair each group that is no switch with the strongest baseline,
+    and each group that has a teacher with `OWN_START`, the weights that the teacher has taught it.
 
     Args:
         results: the runs, in the order of their seeds.
         references: group -> the group that it is paired with.
         out: the folder of the comparison.
+        switches: the groups that differ from their reference in one option.
 
     Returns:
         Rows with ``group``, ``reference``, ``score``, ``higher_is_better``, ``difference``, its
@@ -69,11 +79,54 @@ def find_differences(
         if "failed" not in result and file.is_file():
             seed = result["name"].removeprefix(result["group"])
             scored.setdefault(result["group"], {})[seed] = json.loads(file.read_text("utf-8"))
+    pairs = [(group, other, scored.get(other, {})) for group, other in references.items()]
+    taught = {result["group"] for result in results if result.get("teacher")}
+    runs = [(run, group in taught) for group, by_seed in scored.items() for run in by_seed.values()]
+    for group, by_seed in scored.items():
+        for score, own in next(iter(by_seed.values())).items() if group not in switches else ():
+            if found := _find_strongest(score, own["digest"], runs):
+                name, baseline = found
+                pairs.append((group, name, {seed: {score: baseline} for seed in by_seed}))
+    for group, by_seed in scored.items():
+        if group in taught:
+            starts = {seed: _select_start(run) for seed, run in by_seed.items()}
+            pairs.append((group, OWN_START, starts))
     return [
         {"group": group, "reference": reference, **row}
-        for group, reference in references.items()
-        for row in _subtract(scored.get(group, {}), scored.get(reference, {}))
+        for group, reference, theirs in pairs
+        for row in _subtract(scored.get(group, {}), theirs)
     ]
+
+
+def _find_strongest(
+    score: str, digest: str, runs: Sequence[tuple[Mapping[str, Any], bool]]
+) -> tuple[str, dict[str, Any]] | None:
+    """Return the name and the frame scores of the best baseline that any comparable run has.
+
+    Each run comes with whether it has a teacher; its start is then trained, and so no baseline.
+    """
+    baselines = [
+        (name.replace("_", " "), {**run[score], "scores": values})
+        for run, is_taught in runs
+        if run.get(score, {}).get("digest") == digest
+        for name, values in run[score].get("baselines", {}).items()
+        if name != "teacher" and not (is_taught and name == START)
+    ]
+
+    def error(baseline: tuple[str, dict[str, Any]]) -> float:
+        mean = float(np.nanmean(np.array(baseline[1]["scores"], float)))
+        return -mean if baseline[1]["higher_is_better"] else mean
+
+    return min(baselines, key=error, default=None)
+
+
+def _select_start(run: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the frame scores of a run's start, in the form of the run's own."""
+    return {
+        score: {**each, "scores": each["baselines"][START]}
+        for score, each in run.items()
+        if START in each.get("baselines", {})
+    }
 
 
 def _subtract(

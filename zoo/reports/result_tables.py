@@ -17,7 +17,7 @@ from registry.io.folders import replace_outputs
 from zoo.catalog.overview import describe_best_baseline
 from zoo.formatting import format_mean_and_range, format_number, to_json
 from zoo.reports.html_pages import Table, write_tables
-from zoo.reports.paired_differences import EXPLANATION, difference_table
+from zoo.reports.paired_differences import EXPLANATION, START, difference_table
 from zoo.reports.score_wording import describe_meaning
 from zoo.reports.trained_table import lay_out_table
 
@@ -36,6 +36,19 @@ def values_by_protocol(rows: Sequence[Mapping[str, Any]]) -> dict[str, float]:
         if RIDGE_KEY in row["extra"]:
             values[f"{row['protocol']} {RIDGE_KEY}"] = row["extra"][RIDGE_KEY]
     return values
+
+
+def _list_columns(result: Result) -> dict[str, float]:
+    """Return a run's scores by column; with a teacher, those of keypoints beside their start."""
+    columns = {}
+    for row in [*result["scores"], *result["label_free"]]:
+        columns |= values_by_protocol([row])
+        if not (result.get("teacher") and "predict_mean" in row["baselines"]):
+            continue
+        suffix = f" {RIDGE_KEY}" if RIDGE_KEY in row["extra"] else ""
+        if (start := (row["baselines"] | row["extra"]).get(START + suffix)) is not None:
+            columns[f"{row['protocol']}{suffix} at {START}"] = start
+    return columns
 
 
 def label_free_agreement(results: Sequence[Result]) -> list[dict[str, Any]]:
@@ -100,7 +113,7 @@ def comparison_tables(
 ) -> dict[str, Table]:
     """Return the tables of a comparison by title."""
     finished = [result for result in results if "failed" not in result]
-    values = [values_by_protocol([*result["scores"], *result["label_free"]]) for result in finished]
+    values = [_list_columns(result) for result in finished]
     names = list(dict.fromkeys(name for run_values in values for name in run_values))
     summary = [["config and values", "runs", "iterations", "minutes", *names]]
     for group in dict.fromkeys(result["group"] for result in finished):
@@ -189,15 +202,17 @@ def describe_best_baselines(results: Sequence[Result]) -> list[str]:
             key = row["protocol"], row.get("of", {}).get("digest")
             comparable.setdefault(key, []).append((result["group"], row))
     protocols = [protocol for protocol, _ in comparable]
+    taught = {result["group"] for result in results if result.get("teacher")}
     lines = []
     for (protocol, _), rows in comparable.items():
         first = rows[0][1]
         choose = max if first["higher_is_better"] else min
         baselines: dict[str, float] = {}
-        for _, row in rows:
+        for group, row in rows:
             with_ridge = {k: v for k, v in row["extra"].items() if k.endswith(f" {RIDGE_KEY}")}
             for name, value in (row["baselines"] | with_ridge).items():
-                if value is not None:
+                is_trained = group in taught and name.partition(" ")[0] == START
+                if value is not None and not is_trained:
                     baselines[name] = choose(value, baselines.get(name, value))
         groups = ", ".join(dict.fromkeys(group for group, _ in rows))
         title = f"{protocol} of {groups}" if protocols.count(protocol) > 1 else protocol

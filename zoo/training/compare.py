@@ -33,7 +33,7 @@ from zoo.training.train import experiment_context
 
 DEFAULT_MINUTES = 10.0
 REHEARSAL_DIR = "rehearsal"
-PAPER_CONFIGS = ("factorized_video", "keypointgan_video", "fomm_video_flow")
+PAPER_CONFIGS = ("factorized_video_paper", "keypointgan_video", "fomm_video_flow")
 TABLES = FileKind(
     "comparison", (".md", ".html", ".json"), rb'(\A# |<h1>)\d+ runs|\A\{\s+"minutes": '
 )
@@ -50,7 +50,8 @@ class CompareResult:
             scores of each. One that has ``failed`` gives the reason under that key.
         without_labels: how well each label-free score ranks the runs.
         differences: the paired ``difference`` of a ``group`` from its ``reference`` in a ``score``
-            of keypoints, with its 95 % ``interval`` over the test clips, and ``by_seed``.
+            of keypoints, with its 95 % ``interval`` over the test clips, and ``by_seed``. The
+            reference is another group, the strongest baseline, or ``its start``.
         table: a paper's table, if one was trained. Its ``rows`` have the ``published`` figure and
             our ``values``, one for each seed; see :mod:`zoo.reports.trained_table`.
     """
@@ -222,7 +223,8 @@ def compare(
                 return None
             results = [json.loads(file.read_text("utf-8")) for file in files]
             references = {run.group: run.reference for run in runs if run.reference}
-            differences = find_differences(results, references, folder)
+            switched = {run.group for run in runs if run.switch}
+            differences = find_differences(results, references, folder, switched)
             scores = collect_table(paper, results) if paper else None
             document = write_comparison(results, folder, minutes, differences, shared.notes, scores)
             return CompareResult(folder, **document)

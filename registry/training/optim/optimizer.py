@@ -15,6 +15,7 @@ from mmengine.registry import OPTIMIZERS, PARAM_SCHEDULERS
 from torch import nn
 from torch.optim.swa_utils import AveragedModel, get_ema_multi_avg_fn
 
+from registry.config.init_from import GUIDED_START
 from registry.config.runner_keys import as_list, check_keys, runner_settings
 from registry.config.sections import Train
 from registry.errors import ConfigError, did_you_mean, format_error, prefix_errors
@@ -78,6 +79,7 @@ def build_optimizer(
     if paramwise:
         weight_decay = node.get("weight_decay") if node else settings.weight_decay
         param_groups = _split_groups(pipeline, param_groups, paramwise, weight_decay)
+    param_groups = _separate_taught(pipeline, param_groups, settings)
     for group in param_groups:
         group["initial_lr"] = group["lr"]
     if node:
@@ -92,6 +94,23 @@ def build_optimizer(
             weight_decay=settings.weight_decay,
             fused=True,
         )
+
+
+def _separate_taught(
+    pipeline: nn.Module, groups: list[dict[str, Any]], settings: Train
+) -> list[dict[str, Any]]:
+    """Put the parameters that ``train.teacher`` has taught into groups with a lower rate."""
+    parts = [part for part, source in settings.init.items() if source == GUIDED_START]
+    taught = {id(p) for part in parts for p in pipeline.get_submodule(part).parameters()}
+    if not taught:
+        return groups
+    divided = []
+    for group in groups:
+        fresh = [p for p in group["params"] if id(p) not in taught]
+        trained = [p for p in group["params"] if id(p) in taught]
+        slow = {"params": trained, "lr": group["lr"] * settings.taught_lr, "is_taught": True}
+        divided += [{**group, "params": fresh}, group | slow]
+    return [group for group in divided if group["params"]]
 
 
 def describe_trained_losses(module: TrainModule) -> Iterator[str]:

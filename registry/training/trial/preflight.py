@@ -1,7 +1,6 @@
 """Check all stages before training starts, since a later stage may not begin for days."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -53,7 +52,7 @@ def try_stages(stages: Sequence[Stage], find_weights: FindWeights | None = None)
     if stages[-1].is_new:
         _check_init_data(stages[-1].cfg, stages[-1].init_root)
     for stage in reversed(stages):  # so that a shared mistake is reported for the user's config
-        with _naming(stage):
+        with stage.name_errors():
             _try_stage(stage)
         if stage is not first:  # decoded videos would fill the memory until its turn
             stage.datasets = None
@@ -64,19 +63,8 @@ def try_stages(stages: Sequence[Stage], find_weights: FindWeights | None = None)
         folder: InitialWeights(folder.name, model.state_dict()) for folder, model in models.items()
     }
     for stage in waiting:
-        with _naming(stage):
+        with stage.name_errors():
             _check_start(stage, models[stage.work_dir], stand_ins, find_weights)
-
-
-@contextmanager
-def _naming(stage: Stage) -> Iterator[None]:
-    """Prefix a ConfigError with the key of the init config that caused it."""
-    try:
-        yield
-    except ConfigError as error:
-        if not stage.prefix:
-            raise
-        raise ConfigError(f"{stage.prefix.rstrip('.')}: {error}") from error.__cause__ or error
 
 
 def _try_stage(stage: Stage) -> None:

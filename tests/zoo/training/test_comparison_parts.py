@@ -21,7 +21,7 @@ from zoo.reports.paired_differences import FRAME_SCORES_FILE, difference_table, 
 from zoo.training.compare import PAPER_CONFIGS
 from zoo.training.comparison import budget
 from zoo.training.comparison.runs import add_switches, plan_runs
-from zoo.training.comparison.shared_data import share_a_metric, share_data
+from zoo.training.comparison.shared_data import SharedData, share_a_metric, share_data
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
 
@@ -175,12 +175,22 @@ def test_an_ablation_changes_only_its_part(clips, tmp_path):
         keys = [k for k in ours | theirs if "." in k and ours.get(k) != theirs.get(k)]
         changed[run.group] = {".".join(key.split(".")[:2]) for key in keys}
     assert changed == {
-        "factorized_video_no_background": {"model.compositor", "model.decoder"},  # no opacity
-        "factorized_video_no_mask": {"model.compositor"},
+        "factorized_video_paper_no_background": {"model.compositor"},
+        "factorized_video_paper_no_mask": {"model.compositor"},
         "keypointgan_video_no_skeleton": {"model.through_bottleneck"},
         "keypointgan_video_no_appearance": {"model.appearance_encoder", "model.decoder"},
         "fomm_video_flow_no_flow": {"losses.flow"},
     }
+
+
+def test_an_ablated_part_is_not_inherited_from_a_first_stage(clips, tmp_path):
+    """This teacher has a flow loss, unlike the config's own."""
+    options = {"train.teacher": "keypointgan_teacher"}
+    planned = plan_runs(["fomm_video_flow"], tmp_path, 1, data=SharedData(clips), options=options)
+    whole, ablated = (run.load_config() for run in add_switches(planned, "flow", {}))
+    for cfg, expected in (whole, {"run", "keypointgan_teacher"}), (ablated, set()):
+        stages = budget.collect_stages(cfg)
+        assert {name for name, stage in stages.items() if "flow" in stage["losses"]} == expected
 
 
 def test_configs_without_a_common_score_share_a_regression():
@@ -196,13 +206,15 @@ def test_configs_without_a_common_score_share_a_regression():
     assert found == [["fitted", "direct"], ["fitted"], ["l1"]]
 
 
-def write_frame_scores(out, group, by_seed, digest="same"):
+def write_frame_scores(out, group, by_seed, digest="same", **baselines):
     results = []
     for seed, scores in enumerate(by_seed):
         (folder := out / f"{group}_seed={seed}").mkdir()
         frames = [f"clip{index // 2}/{index}" for index in range(len(scores))]
         row = {"digest": digest, "higher_is_better": False, "frames": frames, "scores": scores}
-        (folder / FRAME_SCORES_FILE).write_text(json.dumps({"error": row}))
+        (folder / FRAME_SCORES_FILE).write_text(
+            json.dumps({"error": row | {"baselines": baselines}})
+        )
         results.append({"name": folder.name, "group": group})
     return results
 
@@ -223,6 +235,25 @@ def test_differences_are_paired_by_frame_and_seed(tmp_path):
     ]
     assert [line[-1] for line in difference_table(found)] == ["verdict", "worse", "tie"]
     assert "verdict" not in difference_table([{**found[0], "by_seed": [1]}])[0]
+
+
+def test_a_method_is_paired_with_the_strongest_baseline_and_its_borrowed_start(tmp_path):
+    base = np.array([1.0, 2, 50, 60, 100, 110])
+    start = (base + 1).tolist()
+    results = write_frame_scores(
+        tmp_path, "method", [base.tolist()], start=start, ridge_blob=(base + 5).tolist()
+    )
+    results += write_frame_scores(
+        tmp_path, "ablated", [(base + 3).tolist()], start=start, ridge_blob=(base + 4).tolist()
+    )
+    results = [result | {"teacher": "any"} for result in results]
+    found = find_differences(results, {"ablated": "method"}, tmp_path, {"ablated"})
+    assert [(row["group"], row["reference"], row["interval"]) for row in found] == [
+        ("ablated", "method", [3, 3]),
+        ("method", "ridge blob", [-4, -4]),
+        ("method", "its start", [-1, -1]),
+        ("ablated", "its start", [2, 2]),
+    ]
 
 
 @pytest.mark.slow
@@ -247,7 +278,11 @@ def test_equal_first_stages_are_trained_once_within_the_budget(tmp_path, monkeyp
     switches = {"train.clip": 0.5}
     found = zoo.compare("later.py", options={"train.iterations": 1}, switches=switches, out="b")
     assert read_lengths(found) == ([2], [1, 1])
-    assert [row["group"] for row in found.differences] == ["later_clip=0.5"]
+    switched, whole = found.differences
+    assert (switched["group"], switched["reference"]) == ("later_clip=0.5", "later")
+    [row] = found.runs[0]["scores"]
+    best = min(value for value in row["baselines"].values() if value is not None)
+    assert whole["difference"] == pytest.approx(row["value"] - best)
 
 
 @pytest.mark.slow

@@ -20,7 +20,7 @@ from torch import Tensor, nn
 from components.data.media.own_results import NOTE, png_metadata
 from registry.build import resolve
 from registry.composition.inferences import INFERRED_KEY, NOTES_KEY
-from registry.config.init_from import flatten, init_sources
+from registry.config.init_from import GUIDED_START, flatten, init_sources
 from registry.config.loader import load_config
 from registry.config.schedules import find_schedules
 from registry.docstrings import get_docstring
@@ -134,7 +134,8 @@ def read_history(
             f"({error!r}). Write them again: keypoint-zoo evaluate "
             f"{shell.quote(str(work_dir))} --json FILE."
         ) from error
-    bases = {source if is_public_name(source) else OWN_MODEL for source in init_sources(cfg)}
+    sources = (cfg["train"]["teacher"] if s == GUIDED_START else s for s in init_sources(cfg))
+    bases = {source if is_public_name(source) else OWN_MODEL for source in sources}
     training = {
         "dataset": train_data["id"],
         "split": train_data["split"],

@@ -28,6 +28,16 @@ class Ablation(NamedTuple):
                 return False
         return self.value is None or get_node(cfg, self.key) != self.value
 
+    def options(self, cfg: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the options that take the part out of a config and of all its first stages.
+
+        A run would otherwise inherit the part's effect through its initial weights.
+        """
+        options = {self.key: self.value} if self.suits(cfg) else {}
+        for name, stage in cfg.get("origins", {}).items():
+            options |= {f"origins.{name}.{k}": v for k, v in self.options(stage).items()}
+        return options
+
 
 SKELETON = {
     "model": "pipelines/reconstruction",

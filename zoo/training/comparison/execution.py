@@ -63,6 +63,7 @@ def _train_and_score(run: SweepRun) -> dict[str, Any]:
     return {
         **result,
         "iterations": cfg["train"]["iterations"],
+        "teacher": cfg["train"].get("teacher"),
         "minutes": sum(map(training_seconds, folders)) / 60,
         "panel": panels[-1].relative_to(run.folder.parent).as_posix() if panels else None,
         "scores": job.rows,

@@ -44,7 +44,8 @@ class SweepRun:
         folder: holds plan.json, result.json and the work directory.
         seconds: its time budget for training.
         reference: the group with which it is paired; empty for the first.
-        switch: the one option by which it differs from that group, if it has the same length.
+        switch: the one option by which it differs from that group, if it has the same length. An
+            ablation repeats it for each first stage that has the part.
         is_ablation: its switch takes a part out, so that it is no slower than that group.
         cfg: its resolved config, after :func:`resolve_runs`.
         family: the folders of the runs that get its length: all its seeds, with their switches.
@@ -194,7 +195,7 @@ def add_switches(
         for ablation in ABLATIONS:
             if ablation.part in parts and ablation.suits(run.load_config()):
                 found.add(ablation.part)
-                other = _switch(run, f"no_{ablation.part}", ablation.key, ablation.value)
+                other = _switch(run, f"no_{ablation.part}", ablation.options(run.load_config()))
                 switched.append(replace(other, is_ablation=True))
         for key, values in choices[run.title].items():
             if key in (STEPS_KEY, SEED_KEY):
@@ -203,7 +204,7 @@ def add_switches(
             slot = key.removesuffix(".type").rpartition(".")[2]
             for value in values:
                 label = str(value).rpartition("/")[2] if key.endswith(".type") else value
-                switched.append(_switch(run, f"{slot}={label}", key, value))
+                switched.append(_switch(run, f"{slot}={label}", {key: value}))
     lacking = [part for part in parts if part not in found]
     if lacking and (ablate is not True or not found):
         raise ConfigError(
@@ -215,7 +216,7 @@ def add_switches(
     return switched
 
 
-def _switch(run: SweepRun, label: str, key: str, value: Any) -> SweepRun:
+def _switch(run: SweepRun, label: str, options: Mapping[str, Any]) -> SweepRun:
     group = as_run_name(run.group, label)
     name = group + run.name.removeprefix(run.group)
     folder = run.folder.with_name(name)
@@ -225,7 +226,7 @@ def _switch(run: SweepRun, label: str, key: str, value: Any) -> SweepRun:
         group=group,
         folder=folder,
         reference=run.group,
-        switch={key: value},
+        switch=options,
         cfg=None,
     )
 
