@@ -7,7 +7,10 @@ OpenCV's DIS estimates the flow between them. For a score, labelled frames in da
 factorized_video.py says. Without the flow loss, on the same pairs: --cfg-options losses.flow=None
 Text differs: the loss compares the model's own motion with the flow, and so needs no RAFT. The
 paper's second loss, on features around the landmarks, is left out; fomm_vox_flow.py has both.
-The perceptual loss downloads ResNet-18 once (47 MB). Hardware: 2 CPU cores or a GPU.
+The encoder starts from the landmarks of discovery_teacher.py, which is trained first and uses
+neither labels nor flow. To start from random weights: --cfg-options train.teacher=None
+It downloads DINOv2-small (88 MB) for the teacher, and ResNet-18 (47 MB) for the perceptual loss.
+Hardware: 2 CPU cores or a GPU.
 """
 
 _base_ = "fomm_video.py"

@@ -11,9 +11,14 @@ A CSV (also DeepLabCut's) does not contain the size of its images:
 --cfg-options data.prior.source=poses.csv data.prior.size=640,480
 If the poses are placed differently in their images than in yours: data.prior.fit=box.
 For a score, frames with these points in data/labelled, as factorized_video.py says; without them,
-nothing is scored. Hardware: 2 CPU cores.
-The perceptual loss downloads ResNet-18 once (47 MB); to train without it, on random filters:
---cfg-options losses.perceptual.weights=random
+nothing is scored.
+The encoder starts from the keypoints of keypointgan_teacher.py, which is trained first and uses no
+label. To start from random weights, as published: --cfg-options train.teacher=None
+Differs from the paper: narrow networks, Muon as the optimizer, ResNet-18 in the perceptual loss,
+and an adversarial weight of 1 in place of 10, at which the critic pulls the keypoints off the body.
+It downloads DINOv2-small (88 MB) for the teacher, and ResNet-18 (47 MB) for the loss. To train
+with random filters in the loss: --cfg-options losses.perceptual.weights=random
+Hardware: one CPU core for about 40 minutes.
 """
 
 image_size = 64

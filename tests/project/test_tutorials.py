@@ -113,7 +113,9 @@ def test_compare_the_papers(run, monkeypatch):
     assert len(found["runs"]) == 11
     assert len({result["scores"][0]["of"]["digest"] for result in found["runs"]}) == 1
     paired = {(row["group"], row["reference"]) for row in found["differences"]}
-    assert len(paired) == 10
+    groups = {result["group"] for result in found["runs"]}
+    assert sum(reference in groups for _, reference in paired) == 10
+    assert {group for group, reference in paired if reference == "its start"} == groups
     assert ("fomm_video_flow_no_flow", "fomm_video_flow") in paired
 
 

@@ -162,7 +162,7 @@ def test_a_config_that_needs_squares_says_so(name, message):
 
 def test_the_prior_is_told_the_shape_of_the_images():
     cfg = registry.load_config("keypointgan_video", {"image_size": SIZE})
-    for each in (cfg, *cfg["origins"].values()):
+    for each in (cfg, cfg["origins"]["keypointgan_video_regressor"]):
         assert each["data"]["prior"]["image_size"] == [96, 64]
 
 
