@@ -1,6 +1,7 @@
 """A run with train.teacher, whose teacher knows where a disc is."""
 
 import threading
+from itertools import pairwise
 
 import cv2
 import numpy as np
@@ -112,7 +113,7 @@ def test_the_taught_encoder_rests_and_then_learns_slowly(folder, monkeypatch):
     moves = np.array(
         [
             [(new - old).abs().max() for old, new in zip(before, after)]
-            for before, after in zip(steps, steps[1:])
+            for before, after in pairwise(steps)
         ]
     )
     # Adam's first step moves a weight by the learning rate.

@@ -242,6 +242,7 @@ EXAMPLES = {
     "losses/critic": {},
     "losses/distillation": {},
     "losses/divergence": {},
+    "losses/guide": {},
     "losses/diversity": {},
     "losses/frames": {},
     "losses/balanced_features": dict(weights="random", width=4),
@@ -312,6 +313,9 @@ EXAMPLES = {
         bottleneck=dict(type="bottlenecks/gaussian"),
     ),
     "pipelines/distillation": dict(
+        **STUDENT, input_size=32, teacher=dict(type="pipelines/detector", **STUDENT)
+    ),
+    "pipelines/guided": dict(
         **STUDENT, input_size=32, teacher=dict(type="pipelines/detector", **STUDENT)
     ),
     "detectors/centernet": CENTERNET,

@@ -35,7 +35,7 @@ SMALL += ("zhang", "thewlis", "svg")
 SAVED = [f"{name}_puppets" for name in SMALL] + ["keypointgan_puppets_regressor", "ridge"]
 SAVED += ["discovery_frames", "distilled_frames", "ensemble", "named_features", "instance_detector"]
 SAVED += ["finetuning", "flow_portraits", "discovery_pose", "discovery_student"]
-SAVED += ["factorized_people", "forecast_people", "heads", "head_forecast"]
+SAVED += ["factorized_people", "forecast_people", "heads", "head_forecast", "guided_start"]
 
 
 def config(name):
@@ -71,6 +71,10 @@ def config(name):
         return load_config(name, {"image_size": 64, "model.encoder.name": "test_efficientnet"})
     if name == "finetuning":  # keypoint-zoo fit derives it
         return finetuning_config(config("named_features"), load_recipe(None, {}))
+    if name == "guided_start":  # train.teacher derives it
+        backbone = {"origins.discovery_teacher.model.encoder.encoder": BACKBONE}
+        backbone["origins.discovery_teacher.model.encoder.features"] = 8
+        return load_config("factorized_video", {"width": 4, **backbone})["origins"][name]
     if name == "named_features":
         return load_config(name, {"image_size": 64, "model.encoder.backbone": BACKBONE})
     if name == "fomm_puppets_flow":
