@@ -46,7 +46,7 @@ class Distillation(BasePipeline):
     frozen_parts = ("teacher",)
     critic_parts = ()
     connect_parts = staticmethod(connect_detector)
-    training_only = ("teacher", "prior")
+    training_only: tuple[str, ...] = ("teacher", "prior")
 
     def __init__(
         self,

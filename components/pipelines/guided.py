@@ -26,6 +26,7 @@ class Guided(Distillation):
     Source: none
     """
 
+    training_only = ("teacher",)
     resized_parts = ("encoder", "bottleneck", "rasterizer")  # their image_size is the input_size
 
     def __init__(

@@ -26,6 +26,7 @@ from registry.config.files import read_config
 from registry.config.init_configs import Source, find_init_config
 from registry.config.init_from import GUIDED_START, OPTION_PREFIX
 from registry.config.locations import SHIPPED_CONFIG_DIR
+from registry.config.options import select_variables
 from registry.config.own_data import ROTATION_VARIABLE
 from registry.config.schedules import rescale_schedules
 from registry.errors import ConfigError, prefix_errors
@@ -36,6 +37,10 @@ STAGE_FILE = SHIPPED_CONFIG_DIR / "_base_" / f"{GUIDED_START}.py"
 SHARED_VARIABLES = ("num_landmarks", "edges", ROTATION_VARIABLE)  # if the teacher has them too
 # Of datasets/frames: they say how a method makes its items, not which frames there are.
 ITEM_ARGUMENTS = ("pair", "pair_range", "id_sampling", "scene")
+INPUT_KEYS = (  # of a run; its stages follow from these
+    *("model", "data.train", "data.prior", "data.prior_size"),
+    *("train.teacher", "train.init", "train.seed", "train.iterations"),
+)
 SCORED_SPLITS = ("fit", "val", "test", "optional")
 MIN_FRAMES = 16  # of a shortened teacher
 
@@ -80,7 +85,9 @@ class GuidedStart:
         with prefix_errors(f"train.teacher: {name}", ConfigError):
             teacher = self._resolve_teacher(cfg, name, teacher_options, scale)
 
-        stage = self._read_stage(teacher, scale)
+        variables = {} if self.stored else select_variables(stage_options)
+        stage_options = {k: v for k, v in stage_options.items() if k not in variables}
+        stage = self._read_stage(teacher, variables, scale)
         _fill_stage(stage, cfg, teacher)
         stage["train"]["init"] = {"teacher": f"{name}:pipeline"}
         stage["origins"] = {name: teacher}
@@ -110,7 +117,9 @@ class GuidedStart:
         source = source or find_init_config(name, self.folders)
         if source is None:
             raise ConfigError("there is no such config. Name one, such as discovery_teacher.")
-        written = read_config(source, {})
+        written = read_config(
+            source, select_variables(explicit) if isinstance(source, Path) else {}
+        )
         frames = _make_teacher_frames(cfg, written)
         options: dict[str, Any] = {}
         if isinstance(source, Path):
@@ -132,27 +141,37 @@ class GuidedStart:
             options["train.iterations"] = _shorten(written["train"]["iterations"], scale, 1)
             if size := written["data"].get("train_size"):
                 options["data.train_size"] = min(_shorten(size, scale, MIN_FRAMES), size)
-        teacher = self.resolve(source, options | explicit)
+        explicit = {key: value for key, value in explicit.items() if key != "image_size"}
+        teacher = self.resolve(source, options | explicit)  # with that size as enlarged above
         teacher["data"] = {k: v for k, v in teacher["data"].items() if k not in SCORED_SPLITS}
         teacher["train"].pop("evaluate_every", None)
         teacher.pop("evaluate", None)
         teacher.pop(NOTES_KEY, None)  # they would repeat those of the run
         return teacher
 
-    def _read_stage(self, teacher: Config, scale: float) -> Config:
-        rotation = teacher.get(ROTATION_VARIABLE)
-        if self.stored:
-            stage = deepcopy(dict(self.stored))
-        else:
-            stage = read_config(STAGE_FILE, {ROTATION_VARIABLE: rotation} if rotation else {})
+    def _read_stage(self, teacher: Config, variables: Config, scale: float) -> Config:
+        if ROTATION_VARIABLE in teacher:
+            variables = {ROTATION_VARIABLE: teacher[ROTATION_VARIABLE], **variables}
+        stage = deepcopy(dict(self.stored)) if self.stored else read_config(STAGE_FILE, variables)
         before = {"train": dict(stage["train"])}
         stage["train"]["iterations"] = _shorten(stage["train"]["iterations"], scale, 1)
         rescale_schedules(stage, Edit(before, {}))
         return stage
 
 
-def follows_teacher(cfg: Config, stored: Mapping[str, Any]) -> bool:
-    """Return whether the stage of a resolved config is that of its ``train.teacher``, if any."""
+def is_up_to_date(
+    cfg: Config, saved: Mapping[str, Any], stored: Mapping[str, Any], options: Mapping[str, Any]
+) -> bool:
+    """Return whether a resolved config keeps its start, since nothing has changed that it needs.
+
+    Args:
+        cfg, saved: the config with and without its options and other data.
+        stored: the stage that it had; empty if it had none, or is that of a package.
+        options: these options.
+    """
+    is_changed = any(get_node(cfg, key) != get_node(saved, key) for key in INPUT_KEYS)
+    if is_changed or without_start_options(options, cfg) != options:
+        return False
     teacher = cfg["train"].get("teacher")
     if GUIDED_START not in init_from.get_init_mapping(cfg).values():
         return not teacher
@@ -170,6 +189,9 @@ def remove_start(cfg: Config) -> None:
         del train["init"][part]
     parts = {part.partition(".")[0] for part in init_from.get_init_mapping(cfg)}
     has_weights = parts & {"pipeline", "encoder"} or get_node(cfg, "model.backbone")
+    # Data that only serve an evaluation have no frames to learn from.
+    if train.get("teacher") and not get_node(cfg, "data.train") and get_node(cfg, "data.test"):
+        train["teacher"] = None
     if train.get("teacher") and has_weights:
         train["teacher"] = None
         if not get_inferences(cfg, "teacher_dropped"):

@@ -29,6 +29,7 @@ from registry.config.files import (
     inherited_files,
     is_resolved,
     move_custom_imports,
+    read_config,
     used_variables,
 )
 from registry.config.inheritance import without_merge_marks
@@ -243,8 +244,8 @@ def _resolve_config(
         _resolve_config, data=data, saved_dirs=saved_dirs, recipe_options=part_options
     )
     stored_start = embedded.get(init_from.GUIDED_START, {})
-    # a saved config keeps the start that it had
-    is_changed = files or options or data or not guided_start.follows_teacher(cfg, stored_start)
+    saved = {} if files else read_config(source, {}) if data else edits[-1].before
+    is_changed = files or not guided_start.is_up_to_date(cfg, saved, stored_start, options)
     if is_changed:
         guided_start.remove_start(cfg)
     resolver = InitConfigResolver(resolve, source, data, files, edits, chain)

@@ -70,7 +70,9 @@ def find_own_schedules(cfg: Config) -> list[Schedule]:
     A part that ``train.init`` names takes its count of steps with its weights, so its schedule is
     that of the run which has trained it.
     """
-    initialised = tuple(f"{init_from.model_key(p)}." for p in init_from.get_init_mapping(cfg))
+    taught = ("encoder", "bottleneck") if cfg["train"].get("teacher") else ()
+    parts = (*init_from.get_init_mapping(cfg), *taught)
+    initialised = tuple(f"{init_from.model_key(part)}." for part in parts)
     return [each for key, each in find_schedules(cfg).items() if not key.startswith(initialised)]
 
 

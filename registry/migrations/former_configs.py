@@ -21,6 +21,7 @@ ARCHIVE = Path(__file__).with_name("former_configs.json.gz")
 CORRECTED = {
     "flow_portraits.py": ("head_finder.type",),
     "keypointgan_faces.py": ("type",),
+    "keypointgan_video.py": ("encoder.width",),
     "sanchez_celeba.py": (
         *("encoder.num_maps", "encoder.core_maps", "appearance_encoder.type", "decoder.type"),
     ),

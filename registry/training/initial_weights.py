@@ -153,6 +153,8 @@ def load_initial_weights(
         for row in weights.credits:
             # a network's licence also applies if only some of its layers are loaded
             place = part if _move(source, row["part"], part) else _move(row["part"], source, part)
+            if name == init_from.GUIDED_START and _move(row["part"], "teacher", "teacher"):
+                place = row["part"]  # the terms of a teacher's weights apply to its student
             if place and {**row, "part": place} not in rows:
                 rows.append({**row, "part": place})
     return {**cfg, CREDITS_KEY: rows} if rows else dict(cfg), notes

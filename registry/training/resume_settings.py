@@ -12,7 +12,7 @@ from typing import Any
 from registry.composition.inferences import INFERRED_KEY, NOTES_KEY
 from registry.composition.misfit import get_node
 from registry.config.files import inherited_files
-from registry.config.init_from import flatten
+from registry.config.init_from import GUIDED_START, flatten
 from registry.config.loaded import (
     LoadedConfig,
     LoadRecord,
@@ -69,6 +69,15 @@ def with_run_settings(cfg: dict[str, Any], work_dir: Path, resume: str | None) -
     except ConfigError:  # an option names a variable that only the user's file has
         unchanged = stored
     resumed = merge_changes(unchanged, asked, stored)
+    if start := get_node(stored, f"origins.{GUIDED_START}"):
+        requested = get_node(resumed, f"origins.{GUIDED_START}.train.iterations", 0)
+        if requested > start["train"]["iterations"]:
+            message = (
+                "this run continues from the shortened teacher with which it began. For a full "
+                "one, start a new run in another --work-dir."
+            )
+            log_rank_zero(Finding("shortened_teacher", message))
+        resumed["origins"] = {**resumed.get("origins", {}), GUIDED_START: start}
     if differences := _describe_differences(resumed, cfg):
         message = "this run keeps the settings in {file}: {differences}"
         log_rank_zero(Finding("run_settings", message, "note", file=file, differences=differences))

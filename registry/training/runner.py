@@ -1,7 +1,7 @@
 """Entry points of training: read the config, list the stages, try each once, and train each."""
 
 import contextlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
@@ -201,11 +201,12 @@ def train_init_stages(
     """Train all stages but the last, in order, each under the lock of its own folder."""
     *init_stages, last = stages
     for stage in init_stages:
-        with take_turn(stage.turn_file):
+        with contextlib.ExitStack() as turn:
+            turn.enter_context(take_turn(stage.turn_file))
             stage.work_dir = stage.find_dir() if stage.find_dir else stage.work_dir
             last.say(f"train.init: training {stage.work_dir.name} first, for the initial weights")
             with stage.name_errors(), training_context(stage.work_dir, launcher, None) as cleanup:
-                _train(_build_job(stage, find_weights), stage, cleanup)
+                _train(_build_job(stage, find_weights), stage, cleanup, on_saved=turn.close)
 
 
 def _build_job(stage: Stage, find_weights: FindWeights | None) -> Job:
@@ -229,8 +230,16 @@ def _build_job(stage: Stage, find_weights: FindWeights | None) -> Job:
     return job
 
 
-def _train(job: Job, stage: Stage, cleanup: contextlib.ExitStack) -> None:
-    """Train in a locked folder; nothing is written there until all checks have passed."""
+def _train(
+    job: Job,
+    stage: Stage,
+    cleanup: contextlib.ExitStack,
+    on_saved: Callable[[], None] = lambda: None,
+) -> None:
+    """Train in a locked folder; nothing is written there until all checks have passed.
+
+    ``on_saved`` is called once the folder has its config, by which other commands know the run.
+    """
     cfg, work_dir, settings = job.cfg, job.work_dir, job.settings
     rank, world_size = get_dist_info()
     device = select_device()
@@ -290,6 +299,7 @@ def _train(job: Job, stage: Stage, cleanup: contextlib.ExitStack) -> None:
             remove_results(work_dir, job.iteration)
         save_config(cfg, work_dir)
         job.save_record()
+    on_saved()
     cleanup.push(lambda _, error, __: job.dashboards.close(_exit_status(error)))
     job.dashboards.start(runner.cfg, resuming=has_checkpoint)
     with use_feature_cache(cache), use_cudnn_benchmark(settings.cudnn_benchmark):

@@ -40,7 +40,7 @@ class Stage:
         prefix: the prefix of the config's keys in ``--cfg-options``, such as ``origins.NAME.``.
         find_dir: for an init config, chooses the folder again just before training, since another
             run may have taken the planned one.
-        turn_file: for an init config, the lock for which commands wait that train one of its name.
+        turn_file: for an init config, the lock under which a command chooses its folder.
         is_new: whether there is no checkpoint to resume from.
         pending: the folders of the stage's init configs that are still to be trained, by name.
         datasets: the datasets that preflight has built; kept only for the first stage.

@@ -82,7 +82,7 @@ def take_turn(lock_file: Path | None) -> Iterator[None]:
             try:
                 stack.enter_context(exclusive_lock(lock_file, busy="{}"))
             except ConfigError as holder:
-                log_rank_zero(f"train.init: waiting for the same first stage of {holder}")
+                log_rank_zero(f"train.init: waiting until {holder} has begun its first stage")
                 stack.enter_context(exclusive_lock(lock_file))
         if world_size > 1:
             cpu_barrier()

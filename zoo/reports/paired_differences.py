@@ -79,6 +79,7 @@ def find_differences(
         if "failed" not in result and file.is_file():
             seed = result["name"].removeprefix(result["group"])
             scored.setdefault(result["group"], {})[seed] = json.loads(file.read_text("utf-8"))
+    pairs: list[tuple[str, str, Mapping[Any, Mapping[str, Any]]]]
     pairs = [(group, other, scored.get(other, {})) for group, other in references.items()]
     taught = {result["group"] for result in results if result.get("teacher")}
     runs = [(run, group in taught) for group, by_seed in scored.items() for run in by_seed.values()]

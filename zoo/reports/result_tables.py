@@ -40,7 +40,7 @@ def values_by_protocol(rows: Sequence[Mapping[str, Any]]) -> dict[str, float]:
 
 def _list_columns(result: Result) -> dict[str, float]:
     """Return a run's scores by column; with a teacher, those of keypoints beside their start."""
-    columns = {}
+    columns: dict[str, float] = {}
     for row in [*result["scores"], *result["label_free"]]:
         columns |= values_by_protocol([row])
         if not (result.get("teacher") and "predict_mean" in row["baselines"]):

@@ -6,7 +6,9 @@ import pytest
 
 from registry import load_config
 from registry.config.input_size import check_shapes
+from registry.config.locations import locate_config
 from registry.errors import ConfigError
+from zoo.models.publishing.run_history import _find_overrides
 
 METHOD = "factorized_video_paper"
 
@@ -132,3 +134,26 @@ def test_any_method_gets_a_teacher_by_one_option():
 def test_an_unusable_teacher_is_refused(config, teacher, message):
     with pytest.raises(ConfigError, match=message):
         load_config(config, {"train.teacher": teacher})
+
+
+def test_a_stage_takes_variables():
+    options = {"origins.discovery_teacher.image_size": 224, "origins.guided_start.rotation": 45}
+    stage, teacher = split(load_config(METHOD, options))
+    assert teacher["data"]["train"]["image_size"] == teacher["image_size"] == 256
+    assert stage["data"]["transforms"][1]["driving_warp"]["rotation"] == 45
+
+
+@pytest.mark.parametrize("is_saved", [False, True])
+def test_data_for_an_evaluation_need_no_training_frames(is_saved, tmp_path):
+    (file := tmp_path / "scored.py").write_text('data = dict(test=dict(type="datasets/puppets"))')
+    source = json.loads(json.dumps(load_config(METHOD))) if is_saved else METHOD
+    assert load_config(source, data=file)["data"]["test"] == {"type": "datasets/puppets"}
+
+
+@pytest.mark.parametrize(
+    ("config", "teacher"), [(METHOD, None), ("imm_puppets", "discovery_teacher")]
+)
+def test_the_overrides_of_a_package_lead_to_its_teacher(config, teacher):
+    cfg = load_config(config, {"train.teacher": teacher})
+    overrides = _find_overrides(cfg, locate_config(config), ())
+    assert overrides == {"train.teacher": teacher}

@@ -105,7 +105,7 @@ def test_the_taught_encoder_rests_and_then_learns_slowly(folder, monkeypatch):
 
         if job.work_dir.name == "run":
             parts = job.module.pipeline.encoder, job.module.pipeline
-            steps.append([nn.utils.parameters_to_vector(p.parameters()).detach() for p in parts])
+            steps.append([torch.cat([w.detach().flatten() for w in p.parameters()]) for p in parts])
 
     set_lr = registry.training.job.Job.set_lr
     monkeypatch.setattr("registry.training.job.Job.set_lr", record)

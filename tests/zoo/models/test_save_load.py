@@ -72,9 +72,9 @@ def config(name):
     if name == "finetuning":  # keypoint-zoo fit derives it
         return finetuning_config(config("named_features"), load_recipe(None, {}))
     if name == "guided_start":  # train.teacher derives it
-        backbone = {"origins.discovery_teacher.model.encoder.encoder": BACKBONE}
-        backbone["origins.discovery_teacher.model.encoder.features"] = 8
-        return load_config("factorized_video", {"width": 4, **backbone})["origins"][name]
+        teacher = {"image_size": 64, "model.encoder.encoder": BACKBONE, "model.encoder.features": 8}
+        options = {f"origins.discovery_teacher.{key}": value for key, value in teacher.items()}
+        return load_config("factorized_video", options)["origins"][name]
     if name == "named_features":
         return load_config(name, {"image_size": 64, "model.encoder.backbone": BACKBONE})
     if name == "fomm_puppets_flow":

@@ -252,7 +252,7 @@ def _find_overrides(cfg: Mapping[str, Any], config: Path, words: Collection[str]
     """
     config = config_of_model(config, cfg["model"])
     shipped = load_config(config)
-    words = {*words, *find_public_words(None, shipped)}
+    words = {*words, GUIDED_START, *find_public_words(None, shipped)}
     # A private variable is not applied, so that each key which depends on it shows as a difference.
     variables = {
         key: cfg[key]
@@ -272,6 +272,8 @@ def _find_overrides(cfg: Mapping[str, Any], config: Path, words: Collection[str]
         for key in {**expected, **actual}
         if actual.get(key) != expected.get(key) and not key.startswith(DERIVED_KEYS)
     ]
+    # The guided start follows from train.teacher.
+    keys = [key for key in keys if (actual.get(key) or expected.get(key)) != GUIDED_START]
     options = {key: actual.get(key) for key in keys}
     added = [key for key in keys if _is_new_part(key, expected)]
     removed = [

@@ -174,8 +174,9 @@ def _find_lengths(run: SweepRun, paces: Mapping[str, float]) -> dict[str, int]:
     fixed = {name: n for name, n in lengths.items() if _is_given(run.given, name, STEPS_KEY)}
     if STEPS_KEY in run.given:  # a short experiment must not wait for a long first stage
         scale = min(lengths[MAIN_STAGE] / run.full_length, 1.0)
-        if teacher := stages[MAIN_STAGE]["train"].get("teacher"):  # loading has shortened these
-            fixed |= {name: lengths[name] for name in (GUIDED_START, teacher)}
+        # Loading a config has shortened its teacher and its guided start already.
+        shortened = {GUIDED_START, *(cfg["train"].get("teacher") for cfg in run.timed)}
+        fixed |= {name: count for name, count in lengths.items() if name in shortened}
     else:
         fixed = _find_planned_stages(run, stages) | fixed
         left = run.seconds - sum(paces[name] * count for name, count in fixed.items())
@@ -242,7 +243,8 @@ def time_steps(cfg: Config, folder: Path, seconds: float) -> float:
     stopwatch = {"type": "hooks/stopwatch", "seconds": seconds}
     quiet = dict.fromkeys(("log_every", "panels_every", "checkpoint_every", "evaluate_every"), 0)
     # no init: the speed does not depend on the weights
-    settings = {**cfg["train"], **quiet, "iterations": 10**6, "init": {}, "teacher": None}
+    settings: dict[str, Any] = {**cfg["train"], **quiet, "iterations": 10**6}
+    settings |= {"init": {}, "teacher": None}
     settings["hooks"] = [*settings.get("hooks", ()), stopwatch]
     shutil.rmtree(folder, ignore_errors=True)  # left by a killed comparison
     try:
