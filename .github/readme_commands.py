@@ -17,7 +17,7 @@ import cv2
 import numpy as np
 
 FRAMES = 40
-SHORT = "train.iterations=4 train.batch_size=2 train.teacher=None"
+SHORT = "train.iterations=4 train.batch_size=2"
 COMMANDS = {  # arguments -> a file that the command must write
     "--help": None,
     "prepare --list": None,

@@ -10,11 +10,10 @@ annotations=points.csv --out data/labelled. A regressor from landmarks to your p
 the first half of each clip and scored on the second; without them, nothing is scored.
 With other training data than data/video, name these frames too, in data.fit.root and
 data.test.root.
-The encoder starts from the landmarks of discovery_teacher.py, which is trained first, uses no label
-and downloads DINOv2-small once (88 MB). To start from random weights, without any download:
---cfg-options train.teacher=None
+It downloads nothing, and so learns little of people who gesture. For them, add a start from DINOv2:
+--cfg-options train.teacher=discovery_teacher
 The decoder and the losses are ours; factorized_video_paper.py has those of the paper.
-Landmarks of new videos: keypoint-zoo predict. About half an hour on one CPU core.
+Landmarks of new videos: keypoint-zoo predict. About twelve minutes on a CPU.
 """
 
 image_size = 64
@@ -86,7 +85,6 @@ data = dict(
     ],
 )
 train = dict(
-    teacher="discovery_teacher",
     iterations=2000,
     batch_size=8,
     lr=5e-3,

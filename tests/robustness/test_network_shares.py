@@ -29,7 +29,7 @@ with pytest.raises(sqlite3.OperationalError):
     sqlite3.connect("probe.sqlite", timeout=0).execute("CREATE TABLE a (b)")
 
 annotated(prepare_walk(Path.cwd()), frames=8)
-tiny = "--cfg-options image_size=32 train.iterations=2 train.amp=False train.teacher=None"
+tiny = "--cfg-options image_size=32 train.iterations=2 train.amp=False"
 train = f"train factorized_video --work-dir run {tiny} data.train.root=set train.batch_size=2"
 with exclusive_lock(Path("run/.claim")):
     assert main(train.split()) == 2

@@ -90,7 +90,7 @@ def test_commands_work_without_fcntl_and_resource(tmp_path):
     commands = [
         "prepare video clip.mp4 --workers 0",
         "train factorized_video --cfg-options image_size=32 train.iterations=2 train.batch_size=2 "
-        "train.amp=False train.panels_every=0 data.workers=0 train.teacher=None",
+        "train.amp=False train.panels_every=0 data.workers=0",
         "predict work_dirs/factorized_video clip.mp4 --crop --out results",
         "pull factorized-puppets --dest a/b",
     ]

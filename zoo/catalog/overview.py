@@ -21,7 +21,7 @@ AUTHORS_WEIGHTS = "authors'"
 RECOMMENDED_CONFIGS = {
     "discovery_student": "Finds landmarks, a skeleton and a mask of a clip's subject, fast.",
     "factorized_clip": "Also learns a mask and a background, and redraws the subject's pose.",
-    "factorized_video": "Finds landmarks in clips, and separates the subject from its background.",
+    "factorized_video": "Finds landmarks in clips, from random weights.",
     "factorized_photos": "Finds landmarks in photographs, from random weights.",
     "keypointgan_frames": "Learns named keypoints from clips plus other individuals' poses.",
     "unpaired_frames": "Learns them from photographs, or if the poses vary widely.",

@@ -114,9 +114,9 @@ def test_a_bottleneck_gives_the_points_and_the_former_one_the_rest(config, deriv
     assert torch.equal(landmarks.xy, given[0])
     assert getattr(landmarks, derived) is not None
     assert not [note for note in get_notes(cfg) if "dropped" in note]
-    for stage in cfg["origins"].values():
+    for stage in cfg.get("origins", {}).values():
         assert stage["model"]["bottleneck"] == cfg["model"]["bottleneck"]
-    assert len(cfg["origins"]) == (2 if config == KEYPOINTGAN else 1)
+    assert ("origins" in cfg) == (config != FACTORIZED)
 
 
 def test_a_bottleneck_that_suffices_stands_alone():

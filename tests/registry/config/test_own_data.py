@@ -96,7 +96,6 @@ def test_a_rotation_of_the_user_stays(sets, tmp_path):
 def test_a_run_that_began_with_the_default_rotation_resumes_with_it(sets, tmp_path):
     options = {"width": 4, "train.batch_size": 2, "train.iterations": 1, "train.amp": False}
     options |= {"image_size": 32, "train.panels_every": 0, "train.measure_images": False}
-    options["train.teacher"] = None
     arguments = {"data": sets["above"], "work_dir": tmp_path}
     zoo.train("factorized_video", options={**options, "rotation": 10.0}, **arguments)
     options["train.iterations"] = 2

@@ -128,7 +128,7 @@ def video_run(tmp_path_factory, short_verdicts):
     for old, new in (
         ('root="data/video"', f'root="{folder}/mouse.mp4"'), ("width = 16", "width = 4"),
         ("image_size = 64", "image_size = 32"), ("iterations=2000", "iterations=4"),
-        ("batch_size=8", "batch_size=2"), ('teacher="discovery_teacher"', "teacher=None"),
+        ("batch_size=8", "batch_size=2"),
         ("lr_factors=((1000, 1.0), (2000, 0.02))", "log_every=2"),
         ("panels_every=250", "panels_every=2"),
     ):  # fmt: skip

@@ -49,14 +49,13 @@ def short_first_stage(config):
 
 
 RANDOM_FILTERS = {"losses.perceptual.weights": "random", "losses.perceptual.width": 2}
-NO_TEACHER = {"train.teacher": None}
 CLIPS = {"frames": "data.train.frame_dataset", "test_frames": ("data.test.frame_dataset",)}
 
 METHODS = {
     "detector": Method(OWN_CONFIGS / "detector.py"),
     "factorized": Method(
         "factorized_video",
-        {"width": 4, "model.encoder.encoder.levels": 1, **NO_TEACHER},
+        {"width": 4, "model.encoder.encoder.levels": 1},
         test_frames=("data.fit", "data.test"),
         misfits=("own bottleneck",),
         draws=True,
@@ -79,7 +78,7 @@ METHODS = {
             "data.prior.source": "poses.csv",
             "data.prior.fit": "box",
             **RANDOM_FILTERS,
-            **NO_TEACHER,
+            "train.teacher": None,
             **short_first_stage("keypointgan_video_regressor"),
         },
         misfits=("separable", "own bottleneck"),
@@ -112,7 +111,6 @@ METHODS = {
             "data.train.length": 4,
             "data.test.length": 4,
             **short_first_stage("factorized_video"),
-            "origins.factorized_video.train.teacher": None,
         },
         parts="model.image_pipeline",
         misfits=("own bottleneck",),  # for the losses of its first stage

@@ -30,7 +30,7 @@ WIDTH, HEIGHT = 48, 24
 OBLONG = (32, 16)
 QUICK = {"train.iterations": 1, "train.batch_size": 2, "train.amp": False, "train.panels_every": 0}
 SHALLOW = {
-    "factorized_video": {"model.encoder.encoder.levels": 1, "train.teacher": None},
+    "factorized_video": {"model.encoder.encoder.levels": 1},
     "factorized_video_warp": {"model.encoder.levels": 1, "motion_width": 4},
     "fomm_video": {"model.encoder.depth": 1, "model.motion.depth": 1, "model.decoder.blocks": 1},
 }

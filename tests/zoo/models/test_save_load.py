@@ -74,7 +74,7 @@ def config(name):
     if name == "guided_start":  # train.teacher derives it
         teacher = {"image_size": 64, "model.encoder.encoder": BACKBONE, "model.encoder.features": 8}
         options = {f"origins.discovery_teacher.{key}": value for key, value in teacher.items()}
-        return load_config("factorized_video", options)["origins"][name]
+        return load_config("factorized_video_paper", options)["origins"][name]
     if name == "named_features":
         return load_config(name, {"image_size": 64, "model.encoder.backbone": BACKBONE})
     if name == "fomm_puppets_flow":
