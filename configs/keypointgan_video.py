@@ -18,7 +18,7 @@ Differs from the paper: narrow networks, Muon as the optimizer, ResNet-18 in the
 and an adversarial weight of 1 in place of 10, at which the critic pulls the keypoints off the body.
 It downloads DINOv2-small (88 MB) for the teacher, and ResNet-18 (47 MB) for the loss. To train
 with random filters in the loss: --cfg-options losses.perceptual.weights=random
-Hardware: one CPU core for about 40 minutes.
+Hardware: one CPU core for about 50 minutes.
 """
 
 image_size = 64
