@@ -24,6 +24,7 @@ from components.data.synthetic.figures.skeleton import read_skeleton
 from registry import load_config
 from registry.build import build, build_model, check_arguments, resolve, without_pretrained
 from registry.config.inheritance import ConfigFile
+from registry.config.init_from import GUIDED_START
 from registry.config.sections import is_recipe
 from registry.contract import Batch
 from registry.data.loader import SeededDataset, collate
@@ -412,8 +413,9 @@ def check_what_it_starts_from_fits(cfg):
             stored = zoo.info(name).config["architecture"]["args"][source or part]
             assert stored["type"] == cfg["model"][part]["type"]
             continue
-        first = config(name)
-        if part not in ("teacher", "instance_detector"):  # a prior may name landmarks afterwards
+        first = cfg["origins"][name] if name == GUIDED_START else config(name)
+        # a prior may name landmarks afterwards, and a guided start learns from images alone
+        if part not in ("teacher", "instance_detector") and name != GUIDED_START:
             assert first["data"].get("prior") == cfg.get("data", {}).get("prior")
         if "pipeline" in (part, source):  # the whole of it
             assert first["model"] == (cfg["model"] if part == "pipeline" else cfg["model"][part])

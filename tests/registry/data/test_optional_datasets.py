@@ -162,10 +162,12 @@ def test_every_video_config_starts_from_one_clip_alone(path, tmp_path, monkeypat
     origins = [c for c in cfg.get("origins", {}).values() if c["data"].get("train")]
     for one in (cfg, *origins):
         datasets = LazyDatasets(parse_section(one, "data"))
-        assert len(datasets("train")) in (1, 34)  # clips, or frames
+        assert len(datasets("train")) in (1, 17, 34)  # clips, a teacher's pairs, or frames
         sample = datasets("train").sample(0, rng)
         image = sample.get("target", sample.get("frames"))
         assert image.shape[-3:-1] == (one["image_size"],) * 2
+        if "evaluate" not in one:  # a guided start is scored as the start of its run
+            continue
         metrics, notes = applicable_metrics(build_metrics(one), datasets)
         assert metrics == {}
         assert notes == [f"no scores: {datasets.absence('test')}"]
