@@ -1,7 +1,8 @@
 """FOMM with the optical flow loss of Lee et al., small, on your own videos; CPU is enough to try.
 
 Paper: Lee et al., Unsupervised Landmark Detection for Video Generation. It has no results on such
-videos, and publishes neither code nor settings. The model and the other losses are fomm_video.py's.
+videos, and publishes neither code nor settings. The model and the other losses are fomm_video.py's,
+at half its image size, with a narrower encoder and with Muon as the optimizer.
 Expects data/video, as fomm_video.py says. Sources are 2, 4 or 8 frames before their targets, and
 OpenCV's DIS estimates the flow between them. For a score, labelled frames in data/labelled, as
 factorized_video.py says. Without the flow loss, on the same pairs: --cfg-options losses.flow=None
@@ -15,20 +16,26 @@ Hardware: 2 CPU cores or a GPU.
 
 _base_ = "fomm_video.py"
 
-losses = dict(flow=dict(type="losses/flow_agreement", weight=5.0, warmup=100))
+image_size = 64
+
+model = dict(encoder=dict(stride=2, width=16, max_width=128), motion=dict(stride=2))
+losses = dict(
+    perceptual=dict(scales=(1, 0.5)),
+    flow=dict(type="losses/flow_agreement", weight=5.0, warmup=100),
+)
 data = dict(
     _delete_=True,
     train=dict(
         type="datasets/flow_pairs",
-        frame_dataset=dict(type="datasets/frames", root="data/video", image_size=_base_.image_size),
+        frame_dataset=dict(type="datasets/frames", root="data/video", image_size=image_size),
         gaps=(2, 4, 8),
         flow="dis",
-        stride=4,
+        stride=2,
     ),
     fit=dict(
         type="datasets/frames",
         root="data/labelled",
-        image_size=_base_.image_size,
+        image_size=image_size,
         half="first",
         labelled_only=True,
         pair="same",
@@ -36,7 +43,7 @@ data = dict(
     test=dict(
         type="datasets/frames",
         root="data/labelled",
-        image_size=_base_.image_size,
+        image_size=image_size,
         half="second",
         labelled_only=True,
         pair="same",
@@ -59,5 +66,13 @@ data = dict(
         ),
     ],
 )
-train = dict(teacher="discovery_teacher")
+train = dict(
+    teacher="discovery_teacher",
+    batch_size=4,
+    lr=2e-3,
+    muon=10.0,
+    betas=(0.9, 0.99),
+    clip=1.0,
+    ema=0.98,
+)
 evaluate = dict(_delete_=True, metrics=dict(regression=dict(type="metrics/regression")))
