@@ -8,6 +8,7 @@ Expects data/grid, which data_command writes before it trains this config.
 _base_ = ["i2v_grid_crops.py", "_base_/head_finder.py"]
 
 data_command = "python tools/zoo/make_entry.py fomm-faces-flow RECORDINGS --work ."
+tuning = "fomm_faces_flow_tuning"  # for other pictures, which have no boxes for a finder
 
 model = dict(
     _delete_=True,
@@ -17,7 +18,6 @@ model = dict(
     instance_detector=dict(**_base_.head_finder, noun="face", margin=1.6),
     predict_thresholds=dict(min_expected_score=0.5),  # below it, the finder has seen no head
 )
-losses = dict(_delete_=True)
 train = dict(
     _delete_=True,
     init=dict(image_pipeline="i2v_grid_crops:pipeline", instance_detector="face_finder:detector"),

@@ -7,6 +7,7 @@ Expects data/oxford_cats, which data_command writes before it trains this config
 _base_ = ["keypointgan_cats_crops.py", "_base_/head_finder.py"]
 
 data_command = "python tools/zoo/make_entry.py keypointgan-cats RECORDINGS --work ."
+tuning = "keypointgan_cats_tuning"  # for other pictures, which have no boxes for a finder
 
 model = dict(
     _delete_=True,
@@ -18,7 +19,6 @@ model = dict(
     instance_detector=dict(**_base_.head_finder, noun="cat", margin=1.25),
     predict_thresholds=dict(min_expected_score=0.5),  # below it, the finder has seen no head
 )
-losses = dict(_delete_=True)
 train = dict(
     _delete_=True,
     init=dict(

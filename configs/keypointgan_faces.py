@@ -9,6 +9,7 @@ Expects data/fairface, which data_command writes before it trains this config.
 _base_ = ["keypointgan_faces_crops.py", "_base_/head_finder.py"]
 
 data_command = "python tools/zoo/make_entry.py keypointgan-faces RECORDINGS --work ."
+tuning = "keypointgan_faces_tuning"  # for other pictures, which have no boxes for a finder
 
 model = dict(
     _delete_=True,
@@ -25,7 +26,6 @@ model = dict(
     instance_detector=dict(**_base_.head_finder, noun="face", margin=1.25),
     predict_thresholds=dict(min_expected_score=0.5),  # below it, the finder has seen no head
 )
-losses = dict(_delete_=True)
 train = dict(
     _delete_=True,
     init=dict(

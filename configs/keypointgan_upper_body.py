@@ -10,6 +10,8 @@ python tools/zoo/make_entry.py keypointgan-upper-body .
 
 _base_ = "keypointgan_frames.py"
 
+tuning = "keypointgan_upper_body_tuning"  # what goes on training the bundled model
+
 # People rate 0.8 to 0.9, and rooms or animals up to 0.77.
 model = dict(encoder=dict(width=192), bottleneck=dict(spread=3.0), min_rating=0.79)
 # With the base's stronger emphasis on motion, it finds fewer of real people's wrists and elbows.

@@ -1,5 +1,6 @@
 """BBC Pose: twenty sign language videos with seven upper-body joints."""
 
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Literal
 
@@ -17,6 +18,7 @@ from registry.image_size import ImageSize
 from registry.roles import DATASETS
 from registry.type_aliases import Array
 
+PAIR_RANGE = (3, 40)  # frames
 SPLIT_VIDEOS = {"train": range(1, 11), "val": range(11, 16)}
 
 
@@ -66,7 +68,7 @@ class BBCPose(MapStyleDataset):
         split: Literal["train", "val", "test"] = "train",
         image_size: ImageSize = 128,
         crop: Literal["box", "square"] = "box",
-        pair_range: tuple[int, int] | None = (3, 40),
+        pair_range: tuple[int, int] | None = PAIR_RANGE,
     ) -> None:
         check_choices("datasets/bbc_pose", split=(split, (*SPLIT_VIDEOS, "test")))
         check_choices("datasets/bbc_pose", crop=(crop, ("box", "square")))
@@ -132,6 +134,17 @@ class BBCPose(MapStyleDataset):
     def source_files(self) -> list[Path]:
         """A sample of the frame files, and the annotation file."""
         return [*sample_files(self._path, len(self)), self._joints_file]
+
+    @staticmethod
+    def is_copy(folder: Path) -> bool:
+        """Return whether a folder has the layout of this dataset."""
+        return (folder / "code/bbcpose.mat").is_file()
+
+    @staticmethod
+    def get_pairing(arguments: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the arguments with which ``datasets/frames`` pairs other pictures alike."""
+        distances = arguments.get("pair_range", PAIR_RANGE)
+        return {"pair_range": list(distances)} if distances else {"pair": "same"}
 
     def __len__(self) -> int:
         return len(self._frames)

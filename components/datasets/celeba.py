@@ -1,5 +1,6 @@
 """CelebA for training and MAFL for evaluation: aligned faces with five points."""
 
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Literal
 
@@ -131,6 +132,16 @@ class CelebA(MapStyleDataset):
     def source_files(self) -> list[Path]:
         """A sample of the image files, and the split and landmark lists."""
         return [*sample_files(self._path, len(self)), *self._list_files]
+
+    @staticmethod
+    def is_copy(folder: Path) -> bool:
+        """Return whether a folder has the layout of this dataset."""
+        return any(folder.glob("Img/img_align_celeba*"))
+
+    @staticmethod
+    def get_pairing(arguments: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the arguments with which ``datasets/frames`` pairs other pictures alike."""
+        return {"pair": "same"}
 
     def __len__(self) -> int:
         return len(self.files)

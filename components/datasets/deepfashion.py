@@ -2,6 +2,7 @@
 
 import math
 import re
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Literal
 
@@ -94,6 +95,16 @@ class DeepFashion(MapStyleDataset):
     def source_files(self) -> list[Path]:
         """A sample of the image files."""
         return sample_files(self.files.__getitem__, len(self))
+
+    @staticmethod
+    def is_copy(folder: Path) -> bool:
+        """Return whether a folder has the layout of this dataset."""
+        return (folder / "Img/img").is_dir() or any(folder.glob("**/fashion*MEN*id0*"))
+
+    @staticmethod
+    def get_pairing(arguments: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the arguments with which ``datasets/frames`` pairs other pictures alike."""
+        return {"pair": "same"}
 
     def __len__(self) -> int:
         return len(self.files)

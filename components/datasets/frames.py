@@ -1,21 +1,30 @@
 """Frames of clips: of a prepared set, or of videos and folders of images."""
 
 from collections import OrderedDict
+from copy import copy
 from functools import cached_property, partial
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any, Literal, Self, cast
 
 import numpy as np
 
 from components.data.lru import lru_get
 from components.data.media.resize import Crop
 from components.data.motion.background import Background, estimate_clip_background
+from components.data.sources.cropped_frames import (
+    CroppedFrames,
+    FindSquare,
+    Place,
+    find_in_clips,
+    find_in_frames,
+)
 from components.data.sources.file_frames import FileFrames
 from components.data.store.reader import STORE_FILE, FrameStore, is_prepared, prepare_hint
 from components.data.store.training_masks import TrainingMasks
 from components.data.store.view_direction import is_seen_from_above
 from components.data.synthetic.arguments import check_choices
 from registry.conditions import only_with
+from registry.data.loader import evenly_spaced
 from registry.data.map_style import MapStyleDataset
 from registry.findings import warn, with_origin
 from registry.framing import Framing
@@ -224,6 +233,14 @@ class Frames(MapStyleDataset):
             self._identity_groups = np.split(order, np.cumsum(np.bincount(identity_ids))[:-1])
 
     @staticmethod
+    def read_about(root: str) -> dict[str, Any]:
+        """Return the ``reader``, ``names`` and ``splits`` of a prepared set; nothing of others."""
+        if not is_prepared(root):
+            return {}
+        store = FrameStore(root, cache=False)
+        return {**store.about, "splits": store.list_splits()}
+
+    @staticmethod
     def is_seen_from_above(root: str) -> bool:
         """Return whether ``root`` is a prepared set of clips with masks in all orientations.
 
@@ -252,7 +269,7 @@ class Frames(MapStyleDataset):
     @property
     def source_files(self) -> list[Path]:
         """The image, video or prepared-set files, and the annotation file."""
-        clips = self._clips
+        clips = getattr(self._clips, "source", self._clips)
         labels = [Path(self._annotations)] if self._annotations else []
         images = [clips.root / STORE_FILE] if isinstance(clips, FrameStore) else clips.list_files()
         return [*images, *filter(Path.is_file, labels)]
@@ -264,6 +281,38 @@ class Frames(MapStyleDataset):
     def frame_source(self) -> FrameStore | FileFrames:
         """Return the reader of the clips, which also knows their files and crops."""
         return self._clips
+
+    def list_places(self, limit: int | None) -> list[Place]:
+        """Return clip and frame of at most this many targets, evenly spaced."""
+        count = int(self._item_ends[-1]) if self._labelled is None else len(self._labelled)
+        return [self._locate(index) for index in evenly_spaced(count, limit)]
+
+    def crop_to_subjects(
+        self, find: FindSquare, limit: int | None, keeps_all: bool
+    ) -> tuple[Self, int, int]:
+        """Return a dataset of squares around the subject; ``data.finder`` calls this.
+
+        Args:
+            find: returns the square of a picture's subject, or None.
+            limit: single pictures are searched one by one, so only this many of them are kept.
+            keeps_all: also keep, whole, the single pictures that show no subject.
+
+        Returns:
+            The dataset, the number of its frames with a subject, and that of all searched.
+        """
+        cropped = copy(self)
+        if self.pair == "same":
+            places = self.list_places(limit)
+            squares = find_in_frames(self._clips, places, find)
+            starts, count = self._ends - self._clips.lengths, len(places)
+            kept = places if keeps_all else squares
+            cropped._labelled = np.array([starts[clip] + t for clip, t in kept], np.int64)
+        else:
+            squares, count = find_in_clips(self._clips, find), int(self._ends[-1])
+        cropped._clips = cast(FileFrames, CroppedFrames(self._clips, squares, self.image_size))
+        cropped.crop_scale = None  # the masks of a prepared set do not fit the new crops
+        vars(cropped).pop("_training_masks", None)
+        return cropped, len(squares), count
 
     def __len__(self) -> int:
         if self._labelled is not None:
@@ -390,6 +439,8 @@ class Frames(MapStyleDataset):
             "size": self._clips.size(clip, t),
             "name": name,
         }
+        if isinstance(self._clips, CroppedFrames):
+            sample["picture_share"] = np.float32(self._clips.share(clip, t))
         if self._backgrounds is not None:
             sample["scene"] = self._read_background(clip, t, target)
             sample["source_scene"] = self._read_background(clip, source_t, source)

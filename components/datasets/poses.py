@@ -65,9 +65,9 @@ class Poses(MapStyleDataset):
             skeleton image does not distinguish left from right, so a regressor trained on both
             views would predict the midpoint of each pair.
         fit: "image" keeps each pose where it is in its image; "box" gives it a random size and
-            position, as a prior for images of another dataset. None acts like "image", but raises
-            an error if box arguments are set; "image" ignores them, as a config that inherits them
-            needs.
+            position, as a prior for images of another dataset; "square" does so by the longer side
+            of its box, as for a finder's crops. None acts like "image", but raises an error if box
+            arguments are set; "image" ignores them, as a config that inherits them needs.
         size: (width, height) of the images, for files that do not contain it.
         box_height: smallest and largest height of the box of a pose, as a fraction of the image
             height; a wide pose is scaled down to fit.
@@ -137,7 +137,9 @@ class Poses(MapStyleDataset):
         keypoint_order: KeypointOrder = "auto",
     ) -> None:
         check_choices(
-            "datasets/poses", fit=(fit, ("image", "box", None)), units=(units, get_args(Units))
+            "datasets/poses",
+            fit=(fit, ("image", "box", "square", None)),
+            units=(units, get_args(Units)),
         )
         check_choices("datasets/poses", keypoint_order=(keypoint_order, get_args(KeypointOrder)))
         if size is not None and min(size) <= 0:
@@ -202,10 +204,10 @@ class Poses(MapStyleDataset):
             fills_gaps = max(len(sources), len(self.source_files)) > 1 and not labels.sizes.all()
             sizes = np.where(fills_gaps & (sizes > 0), sizes, size)
         box = None
-        if fit == "box" or "world" in pose_units:
+        if fit in ("box", "square") or "world" in pose_units:
             reference = list(keypoint_indices(self.keypoint_names, torso) or range(len(selected)))
             aspect = aspect_of(image_size or 1)
-            box = RandomBox(reference, box_height, center, box_shift, seed, aspect)
+            box = RandomBox(reference, box_height, center, box_shift, seed, aspect, fit == "square")
         elif not sizes[pose_units == "pixels"].all():
             raise ValueError(
                 f"datasets/poses: '{source}' does not contain the size of its images. "
@@ -224,7 +226,7 @@ class Poses(MapStyleDataset):
                 f"{unused[0]} out."
             )
         if units == "auto":
-            remarks += describe_guess(pose_units, sizes, needs_places=fit != "box")
+            remarks += describe_guess(pose_units, sizes, needs_places=fit not in ("box", "square"))
         self._remarks: tuple[str, ...] = (*remarks, *reasons)
         self._reframes = reframe
         placement = Placement(xy, pose_units, sizes, y_up, box)
@@ -270,8 +272,9 @@ class Poses(MapStyleDataset):
     def _read(self, source: str, split: str | tuple[str, ...] | None) -> Labels:
         if not Path(source).exists():
             hint = prepare_hint(source) or (
-                "Name a file of poses, as in data.prior.source=poses.csv, and the size of their "
-                "images, as in data.prior.size=640,480."
+                "Name a file with poses of your kind of subject: --poses poses.csv, or "
+                "data.prior.source=poses.csv with the size of their images, as in "
+                "data.prior.size=640,480."
             )
             raise FileNotFoundError(f"datasets/poses: no '{source}'. {hint}")
         if is_prepared(source):

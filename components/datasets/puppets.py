@@ -9,6 +9,7 @@ square image is 2 wide).
 
 import math
 from collections import OrderedDict
+from collections.abc import Mapping
 from functools import cache
 from typing import Any, NamedTuple
 
@@ -134,6 +135,11 @@ class Puppets(GeneratedClips):
         self._motions: OrderedDict[int, Motion] = OrderedDict()
         self._appearances: OrderedDict[int, ClipAppearance] = OrderedDict()
         self._backgrounds: OrderedDict[int, tuple[Background, np.ndarray]] = OrderedDict()
+
+    @staticmethod
+    def get_pairing(arguments: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the arguments with which ``datasets/frames`` pairs other pictures alike."""
+        return {name: arguments[name] for name in ("pair_range", "scene") if name in arguments}
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return target frame `index`, annotated, and a source frame that `rng` picks."""

@@ -1,6 +1,7 @@
 """Simplified Human3.6M: people cropped from Human3.6M at 128 x 128, with 32 joints and masks."""
 
 from collections import Counter
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Literal
 
@@ -17,6 +18,7 @@ from registry.image_size import ImageSize
 from registry.roles import DATASETS
 from registry.type_aliases import Array
 
+SAMPLE_WINDOW = (0, 1000)  # frames
 MASK_DIR = "BackgroudMask"  # spelt so in the release
 
 LEG_JOINTS = ("hip", "knee", "ankle", "ball", "toes")
@@ -100,7 +102,7 @@ class SimpleH36M(MapStyleDataset):
         role: str = "images",
         image_size: ImageSize = 128,
         use_mask: bool = True,
-        sample_window: tuple[int, int] = (0, 1000),
+        sample_window: tuple[int, int] = SAMPLE_WINDOW,
         stride: int = 1,
         sampling: Literal["sequence", "frame"] = "sequence",
     ) -> None:
@@ -173,6 +175,17 @@ class SimpleH36M(MapStyleDataset):
         images = sample("WithBackground", ".jpg")
         masks = sample(MASK_DIR, ".png")
         return [*images, *masks, *sample("Landmarks", ".mat")]
+
+    @staticmethod
+    def is_copy(folder: Path) -> bool:
+        """Return whether a folder has the layout of this dataset."""
+        return any(folder.glob("S*/WithBackground"))
+
+    @staticmethod
+    def get_pairing(arguments: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the arguments with which ``datasets/frames`` pairs other pictures alike."""
+        distances = arguments.get("sample_window", SAMPLE_WINDOW)
+        return {"pair_range": list(distances)} if any(distances) else {"pair": "same"}
 
     def __len__(self) -> int:
         return len(self._items)

@@ -57,7 +57,8 @@ def check_prior(pipeline: Any, datasets: LazyDatasets) -> Iterator[Finding]:
         problems.append(_check_proportions(placement))
         problems.append(_check_crops(placement))
     near_prior: Any = BOTTLENECKS.get("bottlenecks/near_prior")
-    if any(isinstance(part, near_prior) for part in pipeline.modules()):
+    matches_poses = any(getattr(part, "matches_poses", False) for part in pipeline.modules())
+    if not matches_poses and any(isinstance(part, near_prior) for part in pipeline.modules()):
         problems.append(_check_scatter(poses))
     yield from filter(None, problems)
 
@@ -178,10 +179,10 @@ def _check_scatter(poses: Array) -> Finding | None:
     message = (
         "this model seeks each keypoint near its usual place, but the poses have none: they "
         "scatter by {scatter:.1f} times the radius of their mean, as if the subjects stood "
-        "anywhere or faced both ways. It is likely to end at the mean pose. Train unpaired_frames "
-        "instead, with the same data and num_keypoints={count} num_landmarks=40."
+        "anywhere or faced both ways. It is likely to end at the mean pose. Train "
+        "keypointgan_photos instead, with the same data and poses."
     )
-    return Finding("prior_scattered", message, scatter=scatter, count=poses.shape[1])
+    return Finding("prior_scattered", message, scatter=scatter)
 
 
 def measure_scatter(poses: Array) -> float:

@@ -21,6 +21,7 @@ from components.ops.stats.patch_features import (
     part_prototypes,
     principal_components,
 )
+from components.ops.stats.pose_matching import fit_keypoint_map
 from components.ops.warp import warp
 from registry.contract import Encoding, as_encoding, need
 from registry.data.deferred_images import identify_rows
@@ -33,6 +34,7 @@ MIN_FOREGROUND_PATCHES = 16
 MIN_MOVING_FOREGROUND = 0.5  # an estimated foreground with a smaller moving fraction is scenery
 # scenery with a smaller fraction of all motion does not contain the subject
 MIN_ENCLOSED_MOTION = 1 / 3
+MATCHED_SCALE = 8.0  # initial logit of a patch that is typical of a keypoint of matched poses
 PROTOTYPE_SCALE = 10.0  # initial logit of a patch of average length that equals a prototype
 
 
@@ -59,6 +61,8 @@ class FeatureHead(nn.Module):
             landmark of an upright, symmetric subject may settle between the two hands.
         prototypes: initialise each landmark with a feature prototype. If False, all maps start
             flat, which suits a part that is seldom at its mean position, such as a hand.
+        matches_poses: with a prior, initialise each landmark from the poses that fit the outline
+            of each image, not from their mean. That suits subjects that face either way.
 
     Shapes:
         (B, 3, H, W) -> Encoding with maps (B, K, h, w), features (B, D, h, w), foreground
@@ -73,6 +77,7 @@ class FeatureHead(nn.Module):
     bias: Tensor
     fitted: Tensor
     _knows_foreground = False
+    _poses: Tensor | None = None
 
     def __init__(
         self,
@@ -84,6 +89,7 @@ class FeatureHead(nn.Module):
         dropout: float = 0.2,
         sides: float = 0.0,
         prototypes: bool = True,
+        matches_poses: bool = False,
     ) -> None:
         super().__init__()
         if sides < 0 or (sides and num_landmarks % 2):
@@ -96,6 +102,7 @@ class FeatureHead(nn.Module):
             )
         self.encoder = encoder
         self._prototype_scale = PROTOTYPE_SCALE if prototypes else 0.0
+        self.matches_poses = matches_poses
         # the last output is the foreground's logit
         weight = F.pad(torch.randn(features, channels) / channels**0.5, (0, 0, 0, 1))
         self.register_buffer("weight", weight)
@@ -142,6 +149,10 @@ class FeatureHead(nn.Module):
     def _patches(self, image: Tensor) -> Tensor:
         maps: Tensor = need(as_encoding(self.encoder(image)), "maps")
         return maps.movedim(1, -1)
+
+    def learn_prior_poses(self, poses: Tensor) -> None:
+        """Keep the prior's poses (N, K, 2) for :meth:`learn_images`, with ``matches_poses``."""
+        self._poses = poses if self.matches_poses else None
 
     @torch.no_grad()
     def learn_masks(self, batches: Iterable[tuple[Tensor, Tensor]]) -> None:
@@ -229,8 +240,21 @@ class FeatureHead(nn.Module):
         mask = patches @ self.weight[-1] + self.bias[-1] > 0
         self.weight[:-1], self.bias[:-1] = principal_components(patches[mask], count)
 
-        # without each image's mean, clusters are parts rather than colours or individuals
         features = F.linear(patches, self.weight[:-1], self.bias[:-1])
+        if self._poses is None:
+            self._start_at_prototypes(features, mask, mean_pose, num_heatmaps)
+        else:
+            weight, bias = fit_keypoint_map(features, mask, self._poses)
+            self.linear.weight[..., 0, 0] = MATCHED_SCALE * weight
+            self.linear.bias[:] = MATCHED_SCALE * bias  # type: ignore[index]
+        self.last.weight.mul_(0.1)
+        self.fitted.fill_(True)
+
+    def _start_at_prototypes(
+        self, features: Tensor, mask: Tensor, mean_pose: Tensor | None, num_heatmaps: int | None
+    ) -> None:
+        """Set the linear layer from features (N, h, w, D) and their foreground (N, h, w)."""
+        # without each image's mean, clusters are parts rather than colours or individuals
         weights = mask[..., None] / mask.sum(dim=(1, 2)).clamp_min(1)[:, None, None, None]
         centred = features - (weights * features).sum(dim=(1, 2), keepdim=True)
         if mean_pose is None:
@@ -244,7 +268,5 @@ class FeatureHead(nn.Module):
             prototypes = F.normalize(at_points[0, :, 0].T, dim=-1)
         self.linear.weight.zero_()
         self.linear.bias[len(prototypes) :] = 0  # type: ignore[index]
-        gain = self._prototype_scale / count**0.5
+        gain = self._prototype_scale / features.shape[-1] ** 0.5
         self.linear.weight[: len(prototypes), :, 0, 0] = gain * prototypes
-        self.last.weight.mul_(0.1)
-        self.fitted.fill_(True)

@@ -57,7 +57,7 @@ class Summary(Hook):  # type: ignore[misc]
         descriptions = {name: describe_split(datasets, name) for name in splits}
         for name in splits:
             lines += describe_left_out(datasets(name), name)
-        warnings = list(check_prior(job.module.pipeline, datasets))
+        warnings = list(check_prior(_for_crops(job.module.pipeline), datasets))
         if not job.data.annotated:  # with labels, the shape and order of the frames do not matter
             warnings += check_clips(datasets("train"))
         damage, skipped = list_unread_files(list(map(datasets, splits)))
@@ -135,7 +135,7 @@ class Summary(Hook):  # type: ignore[misc]
     def try_drawing(self, pipeline: Any, datasets: Any) -> None:
         """Draw one frame of the GIF without writing it, for the trial step."""
         if name := _choose_drawn_split(pipeline, datasets):
-            next(draw_frames(pipeline, datasets(name), frames=1), None)
+            next(draw_frames(_for_crops(pipeline), datasets(name), frames=1), None)
 
     def _write_images(self, job: Any) -> dict[str, str]:
         """Write frames with landmarks as a GIF: held-out ones, if there are any."""
@@ -143,7 +143,8 @@ class Summary(Hook):  # type: ignore[misc]
         if name is None:
             return {}
         file = "training_frames.gif" if name == "train" else "held_out.gif"
-        frames = progress_bar(draw_frames(job.evaluated(), job.datasets(name)), f"drawing {file}")
+        drawn = draw_frames(_for_crops(job.evaluated()), job.datasets(name))
+        frames = progress_bar(drawn, f"drawing {file}")
         draws = not {"render", "frames"}.isdisjoint(job.module.pipeline.infers)
         draws = draws or any(hasattr(job.module.pipeline, n) for n in ("renderer", "forecast"))
         write_gif(job.work_dir / file, frames, fps=12, synthetic=draws)
@@ -154,6 +155,11 @@ class Summary(Hook):  # type: ignore[misc]
                 "annotated (rings) and predicted, in the best to the worst frames"
             )
         return files
+
+
+def _for_crops(pipeline: Any) -> Any:
+    """Return the part of a pipeline for whole pictures that takes the crops of a run, or itself."""
+    return getattr(pipeline, "trained_pipeline", pipeline)
 
 
 def _choose_drawn_split(pipeline: Any, datasets: Any) -> str | None:

@@ -254,7 +254,9 @@ class KeypointScore:
         """Return each image's width and height (B, 2) in the metric's unit; NaN if undefined."""
         scales = isotropic_scales(batch)
         if self.normaliser == "image":
-            return np.full((len(targets), 2), 100 * scales)
+            shares = batch.extra.get("picture_share")  # of crops by data.finder
+            sizes = np.full((len(targets), 2), 100 * scales)
+            return sizes if shares is None else sizes * to_numpy(shares)[:, None]
         if self.normaliser == "eyes":
             first_eye, second_eye = (
                 select_points(targets, np.atleast_1d(eye).tolist()).mean(axis=1)

@@ -80,13 +80,17 @@ def fit_to_images(
     """
     device = next(encoder.parameters()).device
     _fit_to_masks(encoder, unwrap_dataset(dataset), cache, device, among)
-    batches = iter_batches(
-        dataset, training_subset(len(dataset), cache.train_size, NUM_FIT_IMAGES), BATCH_SIZE
-    )
-    images = (need(to_batch(arrays, device), "driving") for arrays in batches)
+    images = iter_fit_images(dataset, cache, device)
     advice = "Use images with some background around the subject."
     with prefix_errors("data.train", ValueError, advice=advice):
         encoder.learn_images(images, mean_pose)
+
+
+def iter_fit_images(dataset: Any, cache: RunCache, device: torch.device) -> Iterator[Tensor]:
+    """Yield the batches (B, 3, H, W) of those training images to which parts are fitted."""
+    indices = training_subset(len(dataset), cache.train_size, NUM_FIT_IMAGES)
+    for arrays in iter_batches(dataset, indices, BATCH_SIZE):
+        yield need(to_batch(arrays, device), "driving")
 
 
 def iter_masked_images(

@@ -32,6 +32,12 @@ from copy import deepcopy
 from pathlib import Path
 from typing import Any
 
+from registry.config.data_facts import (
+    OtherPictures,
+    find_reader,
+    has_other_dataset,
+    move_to_pictures,
+)
 from registry.config.edits import Edit, walk
 from registry.config.files import is_resolved, move_custom_imports, read_config, unused_variables
 from registry.config.inheritance import MERGED_KEYS
@@ -44,7 +50,6 @@ from registry.image_size import is_pair
 from registry.type_aliases import PathLike
 
 TRAINING_DATASETS = ("train", "prior")
-RECORDING_ARGUMENTS = ("frame_dataset", "unlabelled")  # of datasets that wrap the user's frames
 CONFIG_SUFFIXES = (".py", ".json", *YAML_SUFFIXES)
 
 
@@ -75,37 +80,40 @@ def locate_data(data: PathLike) -> Path | None:
     return None if file.parent == path and not any(path.glob("*.pth")) else file
 
 
-def root_options(source: Path | Mapping[str, Any], data: PathLike) -> dict[str, str]:
-    """Return the options by which a config learns from a prepared set, a video or a folder.
+def place_pictures(
+    source: Path | Mapping[str, Any], data: PathLike, options: Mapping[str, Any]
+) -> tuple[OtherPictures | None, dict[str, str]]:
+    """Return how a config comes to learn from a prepared set, a video or a folder.
 
-    In a config for a benchmark, the other splits of that benchmark are read from there too.
+    They either replace its dataset with all its facts, see :mod:`registry.config.data_facts`. Or
+    they only need options: in a config for the user's own data, and for a copy of its benchmark,
+    whose other splits are then read from there too.
 
     Raises:
-        ConfigError: its training set reads no files.
+        ConfigError: its training set reads no pictures.
     """
     root = os.path.expanduser(data)
-    section = read_config(source, {}).get("data", {})
-    dataset = section.get("train") or {}
-    key = "data.train"
-    while "root" not in dataset:
-        inner = next((name for name in RECORDING_ARGUMENTS if dataset.get(name)), None)
-        if inner is None:
-            raise ConfigError(
-                f"--data: this config cannot learn from '{root}', as its data.train has no root. "
-                "Choose one for recordings, such as discovery_pose, imm_video or imm_photos."
-            )
-        dataset = dataset[inner]
-        key += f".{inner}"
+    edits: list[Edit] = []
+    cfg = read_config(source, {}, edits)
+    if not is_resolved(source) and has_other_dataset(cfg, edits, root):
+        return OtherPictures(root, keeps_keypoints="train.init.pipeline" in dict(walk(options))), {}
+    section = cfg.get("data", {})
+    key, dataset = find_reader(section.get("train"), "data.train")
+    if "root" not in dataset:
+        raise ConfigError(
+            f"--data: this config cannot learn from '{root}', as its data.train has no root. "
+            "Choose one for recordings, such as discovery_pose, imm_video or imm_photos."
+        )
     if dataset.get("type") == "datasets/frames" and not dataset.get("split"):
-        return {f"{key}.root": root}
+        return None, {f"{key}.root": root}
     paths = {
         key: path for key, path in walk(section, "data.") if key.endswith((".root", ".source"))
     }
-    return {key: root for key, path in paths.items() if path == dataset["root"]}
+    return None, {key: root for key, path in paths.items() if path == dataset["root"]}
 
 
 def read_with_data(
-    data: Path | None,
+    data: Path | OtherPictures | None,
     source: Path | Mapping[str, Any],
     options: Mapping[str, Any],
     is_init_config: bool,
@@ -119,6 +127,13 @@ def read_with_data(
     variables = select_variables(options)
     if data is None:
         return read_config(source, variables, edits)
+    if isinstance(data, OtherPictures):
+        own_edits: list[Edit] = []
+        cfg = read_config(source, variables, own_edits)
+        if edits is not None:
+            edits += own_edits
+        given = Edit({}, dict(walk(variables)))
+        return move_to_pictures(cfg, data, [*own_edits, given], is_init_config)
     method_cfg, data_cfg = read_config(source, {}), read_config(data, {})
     unused = unused_variables(data) if data.suffix == ".py" else set()
     check_data_file(data_cfg, MERGED_KEYS, unused, str(data))

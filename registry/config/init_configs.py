@@ -8,6 +8,7 @@ from typing import Any
 
 from registry.composition.inferences import add_inferences, inference
 from registry.config import init_from
+from registry.config.data_facts import OtherPictures
 from registry.config.data_override import read_with_data
 from registry.config.edits import Edit, changed_values
 from registry.config.files import RESOLVED_CONFIG_MESSAGE, is_resolved, read_bases, read_config
@@ -33,7 +34,7 @@ class InitConfigResolver:
     Attributes:
         resolve: ``resolve(source, options, chain=...)`` returns the resolved config of a source.
         source: the config's file, or the config as it was saved.
-        data: the file of ``--data``, if any.
+        data: the file or the pictures of ``--data``, if they replace the datasets.
         files: the config's file and its bases; empty for a saved config.
         edits: overrides from each user config, followed by those from ``--cfg-options``.
         chain: names of the init configs that led here; empty for the requested config.
@@ -41,7 +42,7 @@ class InitConfigResolver:
 
     resolve: Callable[..., dict[str, Any]]
     source: Source
-    data: Path | None
+    data: Path | OtherPictures | None
     files: Sequence[Path]
     edits: Sequence[Edit]
     chain: tuple[str, ...]

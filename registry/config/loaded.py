@@ -31,7 +31,7 @@ class LoadRecord:
 
     file: Path
     options: Mapping[str, Any]
-    data: Path | None
+    data: PathLike | None
     variables: Mapping[str, Any]
     batch_sizes: tuple[Any, Any] = (None, None)
 

@@ -20,7 +20,8 @@ from registry import plugins
 from registry.composition.inferences import add_inferences, inference
 from registry.config import guided_start, init_from, swaps
 from registry.config.class_names import with_registered_names
-from registry.config.data_override import locate_data, read_with_data, root_options
+from registry.config.data_facts import OtherPictures
+from registry.config.data_override import locate_data, place_pictures, read_with_data
 from registry.config.edits import Edit, drop_inherited_arguments, walk
 from registry.config.files import (
     RESOLVED_CONFIG_MESSAGE,
@@ -58,7 +59,11 @@ from registry.config.own_data import (
     needs_any_rotation,
     unset_inherited_labels,
 )
-from registry.config.prior_skeleton import take_skeleton_from_prior
+from registry.config.prior_skeleton import (
+    KEYPOINTS_VARIABLE,
+    count_other_keypoints,
+    take_skeleton_from_prior,
+)
 from registry.config.runner_keys import (
     RUNNER_KEYS,
     check_runner_keys,
@@ -72,6 +77,7 @@ from registry.errors import ConfigError
 from registry.type_aliases import PathLike
 from registry.typecheck import to_plain
 
+TUNING_VARIABLE = "tuning"  # of a config: the one that goes on training its model on other pictures
 IMPORT_KEYS = ("plugins", "custom_imports")
 
 
@@ -96,9 +102,9 @@ def load_config(
             An argument that a dataset lacks is passed to its ``frame_dataset`` if that has it:
             ``data.train.root`` works for clips of frames as it does for frames.
         data: another config, by name or path, whose data this method should use; see
-            registry/config/data_override.py. A prepared set, a video or a folder of images becomes
-            the ``root`` of ``data.train``, and of the other splits of a benchmark. A config's
-            optional labelled frames then count only if an option names them.
+            registry/config/data_override.py. Or a prepared set, a video or a folder of images,
+            which replaces the config's dataset with its crops, splits, keypoints and units; see
+            registry/config/data_facts.py. Labelled frames then count only if an option names them.
 
     Returns:
         The resolved config: dicts, lists and numbers. ``origins`` holds the resolved init
@@ -113,8 +119,11 @@ def load_config(
     if isinstance(ref, Config):
         ref, changes = _split_config_object(ref)
     source: Source = ref if isinstance(ref, Mapping) else locate_config(ref)
+    pictures = None
     if data is not None and data_file is None:
-        changes = {**changes, **root_options(source, data)}
+        source = _choose_config_for_pictures(source)
+        pictures, root_options = place_pictures(source, data, {**changes, **plain_options(options)})
+        changes = {**changes, **root_options}
     pairs = [*changes.items(), *plain_options(options).items()]
     options = without_merge_marks(order_options(pairs))
     record = None
@@ -133,19 +142,28 @@ def load_config(
             raise ConfigError(RESOLVED_CONFIG_MESSAGE.format("this", next(iter(variables))))
     files = [file for file in (source, data_file) if isinstance(file, Path)]
     saved_dirs = [file.absolute().parent for file in files if file.suffix == ".json"]
-    cfg = _resolve_config(source, options, data_file, saved_dirs)
+    cfg = _resolve_config(source, options, data_file or pictures, saved_dirs)
     if record is None:
         return cfg
     given = order_options([*record.options.items(), *given.items()])
-    data_file = data_file.absolute() if data_file else record.data
-    return LoadedConfig(cfg, replace(record, options=given, data=data_file).remember(cfg))
+    location = data_file.absolute() if data_file else pictures.root if pictures else record.data
+    return LoadedConfig(cfg, replace(record, options=given, data=location).remember(cfg))
 
 
-def _has_default_rotation(source: Source, options: Mapping[str, Any]) -> bool:
-    """Return whether neither an option nor a file of the user sets the variable ``rotation``."""
-    if is_resolved(source) or ROTATION_VARIABLE in options:
+def _choose_config_for_pictures(source: Source) -> Source:
+    """Return the config that a shipped recipe names for pictures without labels, or the source."""
+    if isinstance(source, Path) and source.absolute().parent == SHIPPED_CONFIG_DIR:
+        cfg = read_config(source.absolute(), {})
+        if is_recipe(cfg) and TUNING_VARIABLE in cfg:
+            return locate_config(cfg[TUNING_VARIABLE])
+    return source
+
+
+def _is_default(variable: str, source: Source, options: Mapping[str, Any]) -> bool:
+    """Return whether neither an option nor a file of the user sets a variable."""
+    if is_resolved(source) or variable in options:
         return False
-    return ROTATION_VARIABLE not in find_own_variables(Path(str(source)))
+    return variable not in find_own_variables(Path(str(source)))
 
 
 def plain_options(options: Mapping[str, Any] | None) -> dict[str, Any]:
@@ -208,7 +226,7 @@ def _split_config_object(config: Config) -> tuple[Path | dict[str, Any], dict[st
 def _resolve_config(
     source: Source,
     options: Mapping[str, Any],
-    data: Path | None,
+    data: Path | OtherPictures | None,
     saved_dirs: Sequence[Path],
     chain: tuple[str, ...] = (),
     recipe_options: Mapping[str, Any] | None = None,
@@ -233,7 +251,10 @@ def _resolve_config(
     part_options = {**(recipe_options or {}), **part_options}
     cfg, options = override(with_registered_names(cfg), options, edits)
     _check(cfg, source, files, options)
-    if _has_default_rotation(source, given) and needs_any_rotation(cfg):
+    if _is_default(KEYPOINTS_VARIABLE, source, given) and (count := count_other_keypoints(cfg)):
+        counted = {KEYPOINTS_VARIABLE: count, **given}
+        return _resolve_config(source, counted, data, saved_dirs, chain, recipe_options)
+    if _is_default(ROTATION_VARIABLE, source, given) and needs_any_rotation(cfg):
         turning = {ROTATION_VARIABLE: ANY_ROTATION_DEG, **given}
         cfg = _resolve_config(source, turning, data, saved_dirs, chain, recipe_options)
         add_inferences(cfg, [inference("top_view", ROTATION_VARIABLE, value=ANY_ROTATION_DEG)])

@@ -87,9 +87,12 @@ def order_options(options: Iterable[tuple[str, Any]]) -> dict[str, Any]:
 
 
 def expand_key(cfg: Mapping[str, Any], key: str) -> str:
-    """Return an option's full key, redirected to a nested ``frame_dataset`` if it belongs there."""
+    """Return an option's full key, in a ``frame_dataset`` or an ``image_pipeline`` that has it."""
     section, _, rest = key.partition(".")
     name, _, argument = rest.partition(".")
+    model = cfg.get("model") or {}
+    if section == "model" and name not in model and name in (model.get("image_pipeline") or ()):
+        return f"model.image_pipeline.{rest}"
     node = cfg.get("data", {}).get(name)
     if section != "data" or not isinstance(node, Mapping) or "type" not in node:
         return key

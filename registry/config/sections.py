@@ -47,6 +47,8 @@ class Data:
             skipped with a note, and so are the metrics that need it. If only some are missing,
             that is an error. One whose files an option names (``data.test.root=``) is required.
             If a child or an option moves ``train`` and does not name it too, its ``root`` is None.
+        finder: crop each picture to its subject first: ``model`` for the model's own
+            ``instance_detector``, or a detector. Scores stay in the units of the whole picture.
         transforms: batch transforms of the training batches, in order.
         workers: DataLoader workers; 0 loads in the training process.
     """
@@ -61,6 +63,7 @@ class Data:
     val: Part | None = None
     test: Part | None = None
     optional: Sequence[Literal["fit", "test"]] = ()
+    finder: Literal["model"] | Part | None = None
     transforms: Sequence[Part] = ()
     workers: int = 0
 

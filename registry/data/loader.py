@@ -286,16 +286,30 @@ class LazyDatasets:
     def __init__(self, data: Data) -> None:
         self.data = data
         self.built: dict[str, Any] = {}
+        self._convert: Callable[[str, Any], Any] | None = None
+        self._converted: set[str] = set()
+
+    @property
+    def has_conversion(self) -> bool:
+        """Whether `convert_with` has been called."""
+        return self._convert is not None
+
+    def convert_with(self, convert: Callable[[str, Any], Any]) -> None:
+        """Give ``convert(name, dataset)`` in place of each dataset, from its next use on."""
+        self._convert = convert
 
     def replace(self, name: str, dataset: Any) -> None:
         """Use this dataset instead of the one of the config."""
         self.built[name] = dataset
+        self._converted.add(name)
 
     def __call__(self, name: str) -> Any:
         """Return a dataset of the section by its key; None if it is absent."""
         if name not in self.built:
             node = None if self.absence(name) else getattr(self.data, name)
             self.built[name] = build(node, f"data.{name}", "datasets")
+        if self._convert and name not in self._converted and self.built[name] is not None:
+            self.replace(name, self._convert(name, self.built[name]))
         return self.built[name]
 
     def absence(self, name: str) -> str:

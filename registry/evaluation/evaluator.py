@@ -16,6 +16,7 @@ from registry.build import build_initialized, build_model
 from registry.config.sections import parse_section
 from registry.data.feature_cache import FeatureCache, active_feature_cache, use_feature_cache
 from registry.data.loader import LazyDatasets, iter_batches
+from registry.data.subject_crops import crop_to_subjects
 from registry.data.value_ranges import check_images
 from registry.errors import ConfigError
 from registry.evaluation.batch_loop import Metrics, make_predictor, score_predictors
@@ -137,6 +138,7 @@ def evaluate(
         ConfigError: there is no data for any protocol, or one with ``landmarks`` needs more.
     """
     datasets = datasets or LazyDatasets(parse_section(cfg, "data"))
+    crop_to_subjects(datasets, pipeline, cfg)
     metrics, left_out = build_split_metrics(cfg, datasets)
     left_out += drop_unscorable(metrics, pipeline)
     if not metrics:

@@ -208,7 +208,7 @@ def _convert_networks(
     """Return the copies of some networks in a precision, and why the others have none."""
     copies, refusals = {}, {}
     for name, network in networks.items():
-        if precision == INT8 and name.partition(".")[0] == "instance_detector":
+        if precision == INT8 and "instance_detector" in name.split("."):
             # It gains little on single frames, too.
             refusals[name] = "small errors tip a detector's thresholds"
             continue

@@ -51,7 +51,7 @@ def fill_feature_cache(job: Job, rank: int, world_size: int) -> None:
     Training would also fill the feature cache, but could then not estimate its remaining time. The
     images are split across the processes.
     """
-    pipeline: Any = job.module.pipeline
+    pipeline: Any = getattr(job.module.pipeline, "trained_pipeline", job.module.pipeline)
     if job.data.views is None or job.datasets("train") is None or not hasattr(pipeline, "predict"):
         return
     device = next(pipeline.parameters()).device

@@ -22,6 +22,7 @@ from registry.data.digests import check_training_data
 from registry.data.feature_cache import memory_budget, use_feature_cache
 from registry.data.loader import train_loader
 from registry.data.record_framing import find_differences
+from registry.data.subject_crops import crop_to_subjects
 from registry.findings import Finding, as_finding
 from registry.io import atomic, provenance
 from registry.runtime.device import select_device, use_device
@@ -256,6 +257,9 @@ def _train(
         build({"type": "hooks/validation", "every": settings.evaluate_every}, "train"),
         *build_hooks(cfg),
     ]
+    if job.data.finder:
+        job.state.preload_pipeline()  # a resumed run has its finder in the checkpoint
+        crop_to_subjects(job.datasets, job.module.pipeline, cfg)
     if rank == 0:
         for run_dir in (work_dir, *find_init_dirs(cfg, job.setup.init_root).values()):
             atomic.find_stale_files(run_dir, remove=True)

@@ -18,6 +18,7 @@ from typing import Any
 
 import torch
 from entries import ENTRIES, NOTES_FILE
+from package_poses import add_poses
 from previews import draw_preview
 from recordings import RECORDINGS
 
@@ -83,7 +84,7 @@ def publish(name: str, run: Path, notes: str) -> Path:
     model = load_pipeline(cfg, run / "last.pth").cpu().eval()
     preview = run / "preview.png"
     draw_preview(model, build(cfg["data"]["test"], "data.test", "datasets")).save(preview)
-    return package_run(
+    folder = package_run(
         run,
         entry.folder,
         name=name,
@@ -94,6 +95,9 @@ def publish(name: str, run: Path, notes: str) -> Path:
         scored_on=ENTRIES[name].scored_on,
         overwrite=True,
     )
+    if "tuning" in cfg and cfg["data"].get("prior"):
+        add_poses(folder, build(cfg["data"]["prior"], "data.prior", "datasets"))
+    return folder
 
 
 def main() -> None:

@@ -7,6 +7,9 @@ generated figures, and discovery_student trains on your video.
 named_rodent_v2 trains its networks in folders beside the work dir, and joins
 them there.
 
+CONFIG may also be a bundled or published model, such as keypointgan-faces. It
+then goes on learning from the pictures of --data, without labels.
+
 Before you ask for a paper's dataset, try its config with --rehearse. It trains
 the model at its full size for 200 steps, on generated people or on your own
 clips, scores and packages it, and says how long the real run would take and how
@@ -28,12 +31,13 @@ from zoo.cli.parser import Parser
 
 def arguments(parser: Parser) -> None:
     """Add the command's arguments."""
-    parser.add("CONFIG", "name of a shipped config, or a file")
+    parser.add("CONFIG", "name of a shipped config, a file, or a model to tune")
     parser.add("--work-dir DIR", "folder of the run; default: work_dirs/CONFIG")
     parser.add(
         "--data DATA",
         "a prepared set, video or folder to learn from; or a config, whose data are used",
     )
+    parser.add("--poses FILE", "the unpaired poses that KeypointGAN learns from")
     parser.add(
         "--rehearse [CLIPS]",
         "make a short run on generated figures, or on this video or folder",
@@ -56,17 +60,18 @@ def run(
     config: str,
     work_dir: str | None,
     data: str | None,
+    poses: str | None,
     amp: bool,
     cfg_options: Sequence[str],
     rehearse: str | None,
     **arguments: Any,
 ) -> CommandResult:
     """Run the command."""
-    from registry.config.loader import load_config
     from registry.config.options import parse_options
+    from zoo.training.tuning import load_training_config
 
     options = parse_options([*cfg_options, *(["train.amp=true"] if amp else [])])
-    cfg = load_config(config, options, data=data)  # its mistakes need not wait for torch
+    cfg = load_training_config(config, options, data, poses)  # mistakes need not wait for torch
     notice("importing torch ...", passing=True)
     from registry.runtime.shell import program_for, resume_command
     from registry.training.runner import Interrupted
@@ -82,6 +87,7 @@ def run(
         if not isinstance(stop := interrupt.__cause__, Interrupted):
             raise
         flags = [*(["--data", data] if data else []), *(["--amp"] if amp else [])]
+        flags += ["--poses", poses] if poses else []
         flags += ["--device", arguments["device"]] if arguments["device"] else []
         flags += [] if rehearse is None else ["--rehearse", *filter(None, [rehearse])]
         command = resume_command(

@@ -10,7 +10,7 @@ from mmengine.dist import get_rank
 
 from registry.advice import public_function
 from registry.config.loaded import ConfigRef, source_file
-from registry.config.loader import load_config, plain_options
+from registry.config.loader import plain_options
 from registry.config.locations import config_name
 from registry.config.sections import is_recipe
 from registry.errors import ConfigError
@@ -27,13 +27,15 @@ from zoo.training.train import (
     rehearse_config,
     train_config,
 )
+from zoo.training.tuning import load_training_config
 
 
 @public_function
 def train(
-    config: ConfigRef,
+    config: ConfigRef | torch.nn.Module,
     data: PathLike | None = None,
     *,
+    poses: PathLike | None = None,
     work_dir: PathLike | None = None,
     options: Mapping[str, Any] | None = None,
     resume: bool | PathLike | None = False,
@@ -45,13 +47,15 @@ def train(
     launcher: str = "none",
     verbose: bool = True,
 ) -> TrainResult:
-    """Train a config, score it, and draw what it has learned.
+    """Train a config or tune a model, score it, and draw what it has learned.
 
     Args:
         config: the name of a shipped config, a file, a result of ``registry.load_config``,
-            mmengine's ``Config``, or a run, which stands for its config.
+            mmengine's ``Config``, or a run, which stands for its config. Or a bundled or published
+            model, by its reference or loaded, which goes on learning from ``data``.
         data: a prepared set, a video or a folder of images to learn from; or another config, whose
             data are used. By default, the config's own.
+        poses: a file of unpaired poses, for a config that learns from any.
         work_dir: the folder of the run; by default ``work_dirs/CONFIG``, or that of a given run.
         options: dotted key -> value, such as ``{"train.iterations": 1000}``.
         resume: True continues the run in ``work_dir``, if there is one; a finished run is only
@@ -82,7 +86,7 @@ def train(
     if rehearse and download:
         raise ConfigError("--rehearse needs no dataset, so it takes no --download. Leave out one.")
     options = {**plain_options(options), **({"train.amp": True} if amp else {})}
-    cfg = load_config(config, options, data=data)
+    cfg = load_training_config(config, options, data, poses)
     folder = choose_work_dir(cfg, work_dir, bool(rehearse))
     start = parse_resume(resume)
     with experiment_context(device, precision):
@@ -113,7 +117,7 @@ def _run_recipe(
 
     file = source_file(cfg)
     name = config_name(file) if file else None
-    if "data" not in cfg:
+    if "data" not in cfg or not cfg.get("origins"):  # all its parts have trained weights
         join_frozen_parts(cfg, folder, name)
         outcome = "its parts need no training, and are joined. Give this folder as the model."
         return TrainResult(folder, summary=f"{folder}: {outcome}")

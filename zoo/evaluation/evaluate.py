@@ -10,6 +10,16 @@ from typing import Any
 import torch
 
 from components.data.store.reader import is_prepared
+from components.datasets.frames import Frames
+from registry.config.data_facts import (
+    FRAMES,
+    KEYPOINT_METRICS,
+    OWN_ROOTS,
+    find_reader,
+    holds_dataset,
+    make_scored_splits,
+    without_dataset_facts,
+)
 from registry.config.data_override import locate_data
 from registry.config.files import read_config
 from registry.config.loaded import ConfigRef
@@ -18,6 +28,7 @@ from registry.config.locations import SHIPPED_CONFIG_DIR
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
 from registry.data.record_framing import find_differences
+from registry.data.subject_crops import crop_to_subjects
 from registry.errors import ConfigError, did_you_mean
 from registry.evaluation.evaluator import build_metrics, evaluate
 from registry.io import checkpoint
@@ -37,7 +48,6 @@ from zoo.models.load import best_device, load
 from zoo.models.model import Model
 from zoo.models.runs import open_run
 
-KEYPOINT_METRICS = ("metrics/regression", "metrics/keypoint_error")
 # configs with these words in their name use data that no paper has
 NON_PAPER_DATA = (
     "gestures",
@@ -108,7 +118,7 @@ def score(
     source = run_cfg if config is None else config
     overrides = plain_options(options)
     if source is None:
-        source, training_overrides = _find_training_config(model, name, bool(data), overrides)
+        source, training_overrides = find_training_config(model, name, bool(data), overrides)
         overrides = {**training_overrides, **overrides}
     frames = None if data is None or locate_data(data) else os.path.expanduser(data)
     cfg = load_config(source, overrides, data=None if frames else data)
@@ -123,11 +133,14 @@ def score(
         metrics = get_protocol_metrics(protocols, cfg)
         cfg["evaluate"] = {**cfg.get("evaluate", {}), "metrics": metrics}
     if frames:
+        if not protocols and not without_labels:
+            cfg["evaluate"] = _evaluation_of_frames(cfg, frames, overrides)
         cfg["data"] = _data_of_frames(model, cfg, frames, without_labels)
         cfg = load_config(cfg, {k: v for k, v in (options or {}).items() if k.startswith("data.")})
         _check_has_labels(cfg["data"]["test"])
     datasets = LazyDatasets(parse_section(cfg, "data"))
     start = None if run is None else read_start(run.state or checkpoint.load(run.checkpoint))
+    crop_to_subjects(datasets, model, cfg)
     if without_labels:
         with leave_together():
             rows = [] if rank else score_without_labels(model, cfg, datasets, start)
@@ -185,15 +198,24 @@ def _data_of_frames(
             "motion with --cfg-options data.test.source=FILE, or watch the result of "
             "`keypoint-zoo forecast`."
         )
-    metrics = parse_section(cfg, "evaluate").metrics.values()
-    if any(metric["type"] in KEYPOINT_METRICS for metric in metrics):
-        frames |= {"labelled_only": True, "pair": "same"}
-    splits: dict[str, Any] = {"fit": None, "val": None, "test": frames}
-    if any(metric.fits for metric in build_metrics(cfg).values()):
-        splits |= {"fit": {**frames, "half": "first"}, "test": {**frames, "half": "second"}}
-    if "frame_dataset" in (data.get("test") or {}):  # clips, as for a forecast
-        splits["test"] = {**data["test"], "frame_dataset": splits["test"]}
-    return {**data, **splits, "optional": []}
+    needs_fit = any(metric.fits for metric in build_metrics(cfg).values())
+    metrics = parse_section(cfg, "evaluate").metrics
+    splits = make_scored_splits(data.get("test"), frames, metrics, needs_fit=needs_fit)
+    return {**data, **splits, "val": None, "optional": []}
+
+
+def _evaluation_of_frames(
+    cfg: Mapping[str, Any], root: str, options: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Return the section ``evaluate`` without what holds only for the config's own test set."""
+    section = dict(cfg.get("evaluate", {}))
+    _, reader = find_reader(cfg.get("data", {}).get("test"), "data.test")
+    is_users = reader.get("root") in (None, *OWN_ROOTS) and reader.get("type") == FRAMES
+    is_given = any(key.startswith("evaluate.metrics") for key in options)
+    if is_users or is_given or holds_dataset(root, reader) or "metrics" not in section:
+        return section
+    names = Frames.read_about(root).get("names", ())
+    return {**section, "metrics": without_dataset_facts(section["metrics"], names)}
 
 
 def _check_has_labels(node: Mapping[str, Any]) -> None:
@@ -270,7 +292,7 @@ def _identify_test_data(data: Mapping[str, Any]) -> tuple[Any, Any]:
     return test.get("type"), test.get("root")
 
 
-def _find_training_config(
+def find_training_config(
     model: Model, ref: str | Path, has_data: bool, overrides: Mapping[str, Any]
 ) -> tuple[Path, dict[str, Any]]:
     """Return the shipped config that a package was trained with, and what to override in it."""

@@ -31,7 +31,8 @@ REQUIRED_FILES = (
     "evaluation.json",
     "golden.safetensors",
 )
-FILE_PATTERNS = (*REQUIRED_FILES, "LICENSE", "manifest.json", "assets/*.png")
+POSES_FILE = "poses.csv"  # of a bundled model with a prior; tuning needs them
+FILE_PATTERNS = (*REQUIRED_FILES, POSES_FILE, "LICENSE", "manifest.json", "assets/*.png")
 DOWNLOAD_PATTERNS = (".gitattributes", ".cache/huggingface/*")  # which the Hub's client adds
 PICKLE_PATTERNS = ("*.bin", "*.pt", "*.pth", "*.pkl", "*.pickle", "*.ckpt", "*.tar")
 

@@ -30,6 +30,7 @@ class RandomBox:
         reference: the keypoints that ``height`` and ``center`` refer to.
         height, center, shift, seed: see ``datasets/poses``.
         aspect: width / height of the model's images.
+        is_square: ``height`` refers to the longer side of a pose's box.
     """
 
     reference: list[int]
@@ -38,6 +39,7 @@ class RandomBox:
     shift: float
     seed: int
     aspect: float
+    is_square: bool = False
 
     def place(self, xy: Array) -> Array:
         """Return poses (N, K, 2) of any scale in normalized coordinates, float32."""
@@ -51,6 +53,8 @@ class RandomBox:
             if len(self.reference) == 2
             else (ref_high - ref_low)[..., 1]
         )
+        if self.is_square:
+            ref_length = (ref_high - ref_low).max(axis=-1)
         target_length = 2 * rng.uniform(*self.height, (len(xy), 1))
         sides = np.array((self.aspect, 1), xy.dtype)  # of the image, in units of its height
         extent = (high - low) / sides

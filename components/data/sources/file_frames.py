@@ -18,6 +18,7 @@ from components.data.media.resize import (
     fit_affine,
     fit_image,
     fit_size,
+    source_window,
     to_normalized,
 )
 from components.data.media.skipped_files import MAX_LISTED_FILES, report_skipped
@@ -251,14 +252,28 @@ class FileFrames:
         frame = int(self._starts[clip]) + t
         if self._cache and (cached := self._cache[frame]) is not None:
             return cached.copy()
+        image = self._resize(self._read(clip, t))
+        if self._cache:
+            self._cache[frame] = image.copy()
+        return image
+
+    def _read(self, clip: int, t: int) -> Array:
         if (reader := self._clips[clip].reader) is not None:
             self._recent = [r for r in self._recent if r is not reader] + [reader]
             if len(self._recent) > OPEN_VIDEOS:
                 self._recent.pop(0).close()
-        image = self._resize(self._clips[clip].read(t))
-        if self._cache:
-            self._cache[frame] = image.copy()
-        return image
+        return self._clips[clip].read(t)
+
+    def picture(self, clip: int, t: int) -> Array:
+        """Return what `image` shows, with the resolution and the proportions of its file."""
+        aspect = aspect_of(self._image_size)
+        window = source_window(self.original_size(clip, t), self._fit, self._crop, aspect)
+        return fit_image(self._read(clip, t), (window[3], window[2]), "stretch", window)[0]
+
+    def picture_size(self, clip: int, t: int) -> tuple[int, int]:
+        """Return width and height of `picture`."""
+        width, height = self.size(clip, t).astype(int).tolist()
+        return width, height
 
     def original_size(self, clip: int, t: int) -> tuple[int, int]:
         """Return (width, height) of a frame in its file."""

@@ -134,7 +134,7 @@ class FrameStore:
         dtype = np.dtype([("number", "u4"), ("first", "i8"), ("frames", "u4")])
         self._clips = np.fromiter(clips, dtype)
         if not len(self._clips):
-            splits = [repr(s) for (s,) in self._query("SELECT DISTINCT split FROM clips")]
+            splits = list(map(repr, self.list_splits()))
             raise ValueError(
                 f"no clip of '{root}' has split={split!r}, include={tuple(include)} and "
                 f"exclude={tuple(exclude)}. Its splits are {', '.join(splits)}."
@@ -316,6 +316,10 @@ class FrameStore:
         """Return the path of the recording that a clip was cut from."""
         return self._clip_text("file", clip)
 
+    def list_splits(self) -> list[str]:
+        """Return the names of all splits of the set."""
+        return [split for (split,) in self._query("SELECT DISTINCT split FROM clips")]
+
     def identities(self) -> list[str]:
         """Return the identity of each clip's subject; the empty string if that is unknown."""
         return self._clip_texts("identity")
@@ -346,6 +350,17 @@ class FrameStore:
                 return image
             self._image_cache[number] = image
         return self._image_cache[number].copy()
+
+    def picture(self, clip: int, t: int) -> Array:
+        """Return a frame at its stored resolution, with the proportions of its recording."""
+        return fit_image(self._decode(clip, t), self.picture_size(clip, t)[::-1])[0]
+
+    def picture_size(self, clip: int, t: int) -> tuple[int, int]:
+        """Return width and height of `picture`."""
+        size = self.size(clip, t)
+        side = max(as_pair(self.about["image_size"]))
+        width, height = np.rint(size * side / size.max()).clip(1).astype(int).tolist()
+        return width, height
 
     def iter_images(self, clip: int, frames: Sequence[int]) -> Iterator[Array]:
         """Yield `image` for ascending frames of a clip, without caching them."""

@@ -113,7 +113,9 @@ def join_frozen_parts(cfg: Mapping[str, Any], work_dir: Path, name: str | None =
         ConfigError: a part has parameters to train, or the folder holds a run that was trained.
     """
     model = build_model(cfg)
-    if untrained := [name for name, value in model.named_parameters() if value.requires_grad]:
+    taken = tuple("" if part == "pipeline" else f"{part}." for part in cfg["train"]["init"])
+    trained = (name for name, value in model.named_parameters() if value.requires_grad)
+    if untrained := [name for name in trained if not name.startswith(taken)]:
         raise ConfigError(
             f"train: this config trains nothing, so model.{untrained[0]} would stay as it was "
             "initialised. Use parts that are pretrained and frozen, or add train.iterations."

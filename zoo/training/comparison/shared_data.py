@@ -2,7 +2,6 @@
 
 import glob
 import os
-import warnings
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -11,8 +10,6 @@ from typing import Any
 import numpy as np
 
 from components.datasets.frames import Frames
-from components.datasets.poses import Poses
-from registry.build import build
 from registry.composition.misfit import get_node
 from registry.config.data_override import locate_data
 from registry.config.files import read_config
@@ -26,6 +23,7 @@ from registry.type_aliases import Array, PathLike
 from registry.wording import format_count, list_some
 from zoo.training.comparison.held_out_poses import find_held_out_poses
 from zoo.training.comparison.individuals import describe_guess, guess_individuals, read_individuals
+from zoo.training.pose_placement import PROBE_SIZE, build_quietly, place_poses
 
 TEST_SHARE = 0.3  # of the labelled clips
 SHARED_METRIC = {"type": "metrics/regression"}  # suits discovered and named points alike
@@ -33,9 +31,6 @@ DIRECT_METRIC = "metrics/keypoint_error"
 SCORING_KEYS = ("data.fit", "data.test", "evaluate")
 FRAME_ARGUMENTS = ("type", "root", "image_size", "fit", "crop")  # scored frames are made alike
 PLACEMENT_KEYS = ("data.prior.size", "data.prior.fit")
-PROBE_SIZE = 8  # only the names and sizes of the frames are needed
-OUTLIER_SHARE = 0.01  # of the points of the poses, on either side
-MAX_OVERHANG = 0.1  # of a frame's side; a hand may leave the picture
 
 
 @dataclass(frozen=True)
@@ -92,8 +87,8 @@ class SharedData:
 
 
 def takes_poses(config: ConfigRef) -> bool:
-    """Return whether a config learns from a file of poses."""
-    return bool(get_node(_read(config), "data.prior.type") == "datasets/poses")
+    """Return whether a config learns from poses."""
+    return bool(get_node(_read(config), "data.prior"))
 
 
 def _read(config: ConfigRef) -> Mapping[str, Any]:
@@ -137,7 +132,7 @@ def share_data(
     if labels is not None:
         labelled = {"annotations": os.path.expanduser(labels), "labelled_only": True}
     labelled["pair"] = "same"
-    frames = _build_quietly({**node, **labelled}, "--labels" if labels else "--data")
+    frames = build_quietly({**node, **labelled}, "--labels" if labels else "--data")
 
     notes: list[Finding] = []
     splits: dict[str, Any] = {}
@@ -157,15 +152,10 @@ def share_data(
                 prior["source"], frames, root, first_held_out, are_labels=poses is None
             )
             notes += remarks
-        placement, remarks = _place_poses(prior, frames)
+        placement, remarks = place_poses(prior, frames)
         prior |= placement
         notes += remarks
     return SharedData(data, label_names=frames.keypoint_names, prior=prior, notes=notes, **splits)
-
-
-def _build_quietly(node: Mapping[str, Any], flag: str) -> Any:
-    with warnings.catch_warnings(action="ignore"):  # each run gives these again
-        return build(dict(node), flag, "datasets")
 
 
 def _hold_out(
@@ -217,30 +207,6 @@ def _hold_out(
     message = "scored on the second half of {clip}; the runs learn from the first half of each clip"
     note = Finding("held_out_half", message, "note", clip=name)
     return {"half": "first"}, {"half": "second"}, middles, [note]
-
-
-def _place_poses(prior: Mapping[str, Any], frames: Frames) -> tuple[dict[str, Any], list[Finding]]:
-    """Return the arguments that place poses whose file has no image size, and a note on them."""
-    poses: Poses = _build_quietly({"type": "datasets/poses", **prior, "fit": "box"}, "--poses")
-    placement = poses.get_placement()
-    if placement.sizes[placement.units == "pixels"].all():
-        return {}, []
-    sizes = [frames.size(indices[0]) for _, indices in frames.clip_ranges()]
-    choices, counts = np.unique(np.round(sizes).astype(int), axis=0, return_counts=True)
-    size = choices[counts.argmax()]
-    points = placement.xy.reshape(-1, 2) / size
-    low, high = np.quantile(points, (OUTLIER_SHARE, 1 - OUTLIER_SHARE), axis=0)
-    is_inside = (low > -MAX_OVERHANG).all() and (high < 1 + MAX_OVERHANG).all()
-    # The poses of smaller pictures would all lie in the upper left corner.
-    if is_inside and (high > 0.5).all() and frames.crop_scale is None:
-        message = "the poses' file has no image size, so that of the clips is taken: {size}"
-        note = Finding("pose_size", message, "note", size=f"{size[0]} x {size[1]}")
-        return {"size": size.tolist()}, [note]
-    message = (
-        "the poses' file has no image size, and that of the clips does not suit it, so each pose "
-        "gets a random size and place. To keep them, add --cfg-options CONFIG:data.prior.size=W,H"
-    )
-    return {"fit": "box"}, [Finding("poses_in_boxes", message, "note")]
 
 
 def share_a_metric(configs: Sequence[dict[str, Any]]) -> None:

@@ -6,15 +6,17 @@ from operator import itemgetter
 from typing import Any, ClassVar
 
 import torch
-from torch import Tensor
+from torch import Tensor, nn
 
 from components.base_pipeline import RenderingPipeline, predict_with_grad
 from components.ops.grid import at_least_float32
 from components.rendering.animation import Rendering, as_renders, find_poses
 from components.rendering.methods import find_layer_names
+from components.training.fit_encoder import iter_fit_images
 from registry.card_text import CardText
 from registry.composition.wiring import Wiring
 from registry.contract import Batch, Landmarks, Outputs, map_tensors, need
+from registry.data.loader import RunCache
 from registry.protocols import (
     Driver,
     Forecasts,
@@ -25,6 +27,7 @@ from registry.protocols import (
     Tracker,
 )
 from registry.roles import PIPELINES
+from registry.signatures import find_method
 from registry.thresholds import PredictThresholds
 from zoo.drawing.heads import crops
 from zoo.drawing.heads.driving import HeadDriver
@@ -57,7 +60,8 @@ class Heads(RenderingPipeline):
     ``motion`` and the ``drawn`` maps of a render.
 
     Args:
-        image_pipeline: trained and frozen; detects landmarks in square crops.
+        image_pipeline: detects landmarks in square crops. It is the part that a config trains, on
+            the crops that ``data.finder="model"`` cuts.
         instance_detector: frozen; finds these crops. A score of 0.5 or more is a head.
         image_size: side of the crops.
         motion: moves the picture's own pixels with the landmarks, as ``motions/landmark_spline``
@@ -71,7 +75,7 @@ class Heads(RenderingPipeline):
     Differs: the papers take and draw only crops
     """
 
-    frozen_parts: ClassVar[tuple[str, ...]] = ("image_pipeline", "instance_detector", "motion")
+    frozen_parts: ClassVar[tuple[str, ...]] = ("instance_detector", "motion")
     critic_parts = ()
     needs_own_crops = True
     draws_locally = True
@@ -127,6 +131,24 @@ class Heads(RenderingPipeline):
     def connect_parts(wiring: Wiring) -> None:
         """Let the image pipeline work out the sizes of its parts."""
         Wiring(wiring.draft, wiring.key("image_pipeline")).connect()
+
+    @property
+    def trained_pipeline(self) -> Any:
+        """The image pipeline, which is all that a training step runs."""
+        return self.image_pipeline
+
+    def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
+        """Return the groups of the image pipeline."""
+        return dict(self.image_pipeline.parameter_groups())
+
+    def prepare(self, dataset: Any, cache: RunCache) -> Any:
+        """Let the image pipeline prepare for crops, whose foreground the detector may know."""
+        find_masks = find_method(self.instance_detector, "find_masks")
+        encoder = getattr(self.image_pipeline, "encoder", None)
+        if find_masks and (learn_masks := find_method(encoder, "learn_masks")):
+            images = iter_fit_images(dataset, cache, next(self.parameters()).device)
+            learn_masks((batch, find_masks(batch)) for batch in images)
+        return self.image_pipeline.prepare(dataset, cache)
 
     def limbs(self) -> list[tuple[int, int]]:
         """Return the pairs of landmarks that are joined."""

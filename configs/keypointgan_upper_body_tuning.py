@@ -1,0 +1,38 @@
+"""Go on training keypointgan-upper-body on your own clips of people, without a label.
+
+keypoint-zoo train keypointgan-upper-body --data clips runs this config. The model's search crops
+the clips, and the losses are those of keypointgan_upper_body.py, with the poses of its package.
+Expects data/video: a video, or a folder of clips.
+It downloads DINOv2-small once (88 MB, Apache-2.0). Hardware: one CPU core for about 20 minutes.
+"""
+
+_base_ = "keypointgan_upper_body.py"
+
+losses = dict(centre=dict(warmup=0), flow=dict(warmup=0))
+data = dict(
+    _delete_=True,
+    finder=dict(type="detectors/usual_pose", model="keypointgan-upper-body"),
+    train=dict(
+        type="datasets/flow_pairs",
+        frame_dataset=dict(
+            type="datasets/frames", root="data/video", image_size=_base_.image_size, fit="pad"
+        ),
+        gaps=(2,),
+        flow="dis",
+        stride=4,
+        moving_share=0.5,
+    ),
+    train_size=600,
+    views=1,
+    prior=dict(type="datasets/model_poses", model="keypointgan-upper-body", mirror=True),
+    transforms=_base_.data.transforms,
+)
+train = dict(
+    init=dict(pipeline="keypointgan-upper-body"),
+    iterations=1000,
+    lr=2e-3,
+    lr_factors=((0, 0.04), (100, 1.0), (300, 1.0), (1000, 0.01)),
+    panels_every=500,
+    checkpoint_every=500,
+)
+evaluate = dict(_delete_=True)

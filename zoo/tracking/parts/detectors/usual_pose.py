@@ -1,0 +1,57 @@
+"""Find the crop in which a trained model sees its subject as it did in training."""
+
+from collections.abc import Sequence
+
+import numpy as np
+from numpy.typing import NDArray
+
+from registry.instances import Detections
+from registry.roles import DETECTORS
+from registry.type_aliases import Array
+from zoo.models.load import load
+from zoo.tracking.inference.predict import predict
+
+
+@DETECTORS.register_module("detectors/usual_pose")
+class UsualPose:
+    """The square in which a model's keypoints lie nearest to the mean pose of its prior.
+
+    It serves as the ``data.finder`` of a model that searches pictures without a detector.
+
+    Args:
+        model: as ``zoo.load`` takes it, such as ``keypointgan-upper-body``.
+
+    Shapes:
+        frames (H, W, 3) uint8 RGB -> Detections
+    Raises:
+        ValueError: the model has no ``bottlenecks/near_prior``, which holds that pose.
+    Source: none
+    """
+
+    def __init__(self, *, model: str) -> None:
+        self._model = load(model)
+        if self._model.usual_pose is None:
+            raise ValueError(f"'{model}' knows no mean pose. Take one with bottlenecks/near_prior.")
+        usual = self._model.usual_pose.cpu().numpy()
+        self._pose, self._weights = usual[:, :2], usual[:, 2]
+
+    def find_instances(
+        self, frames: Sequence[NDArray[np.uint8]], min_score: float, zoom: float = 1.0
+    ) -> list[Detections]:
+        """Return the subjects that the model accepts in each frame, at any size."""
+        found = []
+        for frame in frames:
+            poses = predict(self._model, frame).xy[0]
+            squares = np.reshape([self._fit(xy) for xy in poses if np.isfinite(xy).all()], (-1, 3))
+            found.append(Detections(squares[:, :2], squares[:, 2], np.ones(len(squares))))
+        return found
+
+    def _fit(self, xy: Array) -> Array:
+        """Return x, y and side of the square of a pose (K, 2), by weighted least squares."""
+        centre, usual_centre = (np.average(each, 0, self._weights) for each in (xy, self._pose))
+        spreads = [
+            np.average(np.square(offsets).sum(axis=1), weights=self._weights)
+            for offsets in (xy - centre, self._pose - usual_centre)
+        ]
+        half_side = np.sqrt(spreads[0] / spreads[1])
+        return np.append(centre - half_side * usual_centre, 2 * half_side)
