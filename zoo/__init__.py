@@ -67,6 +67,7 @@ if TYPE_CHECKING:
     from zoo.models.export import export as export
     from zoo.models.info import ModelInfo as ModelInfo
     from zoo.models.info import info as info
+    from zoo.models.landmark_loss import LandmarkLoss as LandmarkLoss
     from zoo.models.load import build as build
     from zoo.models.load import load as load
     from zoo.models.model import Model as Model
@@ -102,6 +103,7 @@ _LAZY_IMPORTS = {
     "FitResult": "zoo.tracking.fewshot.fit",
     "ForecastResult": "zoo.drawing.forecast",
     "KeypointZooWarning": "registry.findings",
+    "LandmarkLoss": "zoo.models.landmark_loss",
     "LivePredictor": "zoo.tracking.inference.live",
     "Masks": "zoo.tracking.results.masks",
     "Model": "zoo.models.model",

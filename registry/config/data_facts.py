@@ -24,6 +24,7 @@ from registry.build import resolve
 from registry.composition.misfit import find_parts, get_node
 from registry.config.edits import Edit, walk
 from registry.config.prior_skeleton import FROM_LABELS, FROM_PRIOR
+from registry.config.sections import is_recipe
 from registry.signatures import find_method
 
 Config = dict[str, Any]
@@ -41,6 +42,7 @@ VARIABLE_FACTS = (
 )
 SKELETON_VARIABLES = ("keypoint_names", "edges", "flip_pairs", "num_maps")
 SKELETON_ARGUMENTS = ("edges", "flip_pairs")
+MODEL_FACTS = ("anchors", "same_crop")
 WRAPPER_FACTS = ("id_sampling", "classes")
 METRIC_FACTS = (
     *("normaliser", "eyes", "radius_px", "accuracy_scale"),
@@ -88,6 +90,8 @@ def has_other_dataset(cfg: Mapping[str, Any], edits: Sequence[Edit], root: str) 
     is_chosen = any(edit.writes(f"{key}.{name}") for edit in edits for name in ("type", "root"))
     if is_chosen or reader.get("root") in OWN_ROOTS or not takes_pictures(cfg):
         return False
+    if is_recipe(cfg) and cfg["data"].get("annotated"):  # each of its parts has labels of its own
+        return False
     return not holds_dataset(root, reader)
 
 
@@ -122,7 +126,8 @@ def move_to_pictures(
 
     splits = _read_about(pictures.root).get("splits", ())
     if pairing is not None:
-        frames = {"type": FRAMES, "root": pictures.root, "image_size": cfg["image_size"], **pairing}
+        size = reader.get("image_size") or cfg["image_size"]
+        frames = {"type": FRAMES, "root": pictures.root, "image_size": size, **pairing}
         frames |= {"labelled_only": True} if data.get("annotated") else {}
         frames |= {"split": "train"} if "train" in splits else {}
         data["train"] = _wrap_like(data["train"], frames)
@@ -258,7 +263,8 @@ def _replace_keypoints(cfg: Config, prepared: str | None) -> None:
     """
     data = cfg["data"]
     for part in find_parts(cfg["model"]).values():
-        part.pop("anchors", None)
+        for name in MODEL_FACTS:
+            part.pop(name, None)
     if data.get("prior"):
         poses = {"source": prepared, "split": "prior"} if prepared else {}
         mirror = {"mirror": True} if data["prior"].get("mirror") else {}

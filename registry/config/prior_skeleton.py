@@ -78,6 +78,8 @@ def take_skeleton_from_prior(cfg: dict[str, Any], written: Mapping[str, Any]) ->
         if "edges" in part and not part["edges"]:
             part["edges"] = [list(edge) for edge in prior.edges]
             rows.append(inference("prior_edges", path, pairs=_spell_pairs(names, prior.edges)))
+        if part["type"] == "bottlenecks/near_prior" and part.get("modes"):
+            part["modes"] = min(part["modes"], len(names) - 1)  # a shape has no more
         if part.get("flip_pairs") == []:
             part["flip_pairs"] = [list(pair) for pair in prior.flip_pairs]
     for key, loss in (cfg.get("losses") or {}).items():

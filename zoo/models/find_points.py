@@ -25,18 +25,26 @@ def find_points(model: Model, images: Any) -> Tensor:
     if not model.keypoints["count"] or not hasattr(model.pipeline_class, "predict"):
         raise TypeError(f"'{model.entry.name}' finds no landmarks in images. Call it with a Batch.")
     if isinstance(images, PreprocessedImages):
-        return _run_network(model, images.images)
+        return find_in_crops(model, images.images)
     return torch.cat([_find_in_batch(model, batch) for batch in iter_batches(model, images)])
 
 
 def _find_in_batch(model: Model, images: Tensor) -> Tensor:
     preprocess = model.preprocess
     if model.training or preprocess is None or images.shape[2:] == as_pair(preprocess.image_size):
-        return _run_network(model, images)
+        return find_in_crops(model, images)
+    return find_in_pictures(model, images)
+
+
+def find_in_pictures(model: Model, images: Tensor) -> Tensor:
+    """Return the points (B, K, 2) of whole pictures, whatever their size; NaN without a subject."""
+    preprocess = model.preprocess
+    if preprocess is None:
+        return find_in_crops(model, images)
     if not _looks_for_subject(model, preprocess):
         return _find_in_window(model, preprocess, images)
     if is_exported():
-        return _run_network(model, images)
+        return find_in_crops(model, images)
     search = _search
     if torch.compiler.is_compiling():  # a search decides on values, so it runs outside the graph
         search = torch.compiler.disable(_search)  # type: ignore[no-untyped-call]
@@ -54,7 +62,7 @@ def _looks_for_subject(model: Model, preprocess: Preprocess) -> bool:
 def _search(model: Model, pictures: Tensor) -> Tensor:
     # bound late, since prediction builds on models
     find_main_points = pkgutil.resolve_name("zoo.tracking.inference.main_subject:find_main_points")
-    points: Tensor = find_main_points(model, pictures, partial(_run_network, model))
+    points: Tensor = find_main_points(model, pictures, partial(find_in_crops, model))
     return points
 
 
@@ -63,15 +71,15 @@ def _find_in_window(model: Model, preprocess: Preprocess, pictures: Tensor) -> T
     height, width = pictures.shape[2:]
     left, top, w, h = preprocess.window((width, height))
     if (left, top, w, h) == (0, 0, width, height):
-        return _run_network(model, pictures)
+        return find_in_crops(model, pictures)
     margins = -left, left + w - width, -top, top + h - height  # a negative one cuts
     mode = "replicate" if preprocess.padding == "edge" else "constant"
-    xy = at_least_float32(_run_network(model, pad(pictures, margins, mode)))
+    xy = at_least_float32(find_in_crops(model, pad(pictures, margins, mode)))
     corner, sides = xy.new_tensor((left, top)), xy.new_tensor((w, h))
     return (2 * corner + (xy + 1) * sides) / xy.new_tensor((width, height)) - 1
 
 
-def _run_network(model: Model, images: Tensor) -> Tensor:
+def find_in_crops(model: Model, images: Tensor) -> Tensor:
     """Return the points (B, K, 2) of images, which are stretched to the model's size."""
     if model.preprocess is not None:
         images = model.preprocess.to_batch(images, check_range=False)
