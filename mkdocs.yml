@@ -51,6 +51,7 @@ nav:
       - "Tutorial: compare the papers": tutorials/compare-the-papers.md
       - "Tutorial: build a method": tutorials/build-a-method.md
       - Train a published method: guides/training.md
+      - Move to a new subject: guides/new-subject.md
       - Datasets and labels: guides/data.md
       - Evaluation: guides/evaluation.md
       - Components and plugins: guides/components.md

@@ -7,7 +7,7 @@ Expects aligned CelebA and MAFL in data/celeba, as described in components/datas
 another folder with --cfg-options root=PATH. It learns from MAFL's training faces, without labels.
 For photographs of your own, take factorized_photos.py.
 Hardware: one CPU core for ten minutes. Its losses download ResNet-18 once (47 MB, Apache-2.0).
-The networks are about as small as those of factorized_photos.py, and start from random weights.
+The networks are about as small as factorized_photos_crops.py's, and start from random weights.
 Added to the paper's method:
 - The crop is closer, and its centre counts most. Images are mirrored, and the target is warped too.
 - Each landmark is sought near an anchor, and must have one peak and follow a further warp.

@@ -40,6 +40,7 @@ close_gestures = (
     ("left_wrist", ((-40, 40), (-110, 110), (-55, 55))),
 )
 waist_up = ("head_top", "pelvis")
+tuning = "factorized_people_clips"  # what goes on training the bundled model
 
 model = dict(
     type="pipelines/articulated",

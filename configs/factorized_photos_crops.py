@@ -1,4 +1,4 @@
-"""Factorized pose, appearance and background, small, on your own photographs; CPU is enough.
+"""Factorized pose, appearance and background, small, on cropped photographs; CPU is enough.
 
 Paper: Dundar, Shih et al., Unsupervised Disentanglement of Pose, Appearance and Background from
 Images and Videos, ECCV 2020. The pose comes from an image with changed colours; appearance and
@@ -11,6 +11,7 @@ appearance is pooled from the detector's features.
 Expects data/photos, with the subject in the middle of each image; name another folder with
 --cfg-options data.train.root=PATH. _base_/photos.py has the data, the scoring, and further
 differences from the paper.
+For photographs that are not cropped alike, take factorized_photos.py.
 Hardware: one CPU core for about five minutes. It downloads ResNet-18 once (47 MB, Apache-2.0).
 """
 

@@ -1,4 +1,4 @@
-"""The data, the optimizer and the scoring that all configs named METHOD_photos share.
+"""The data, the optimizer and the scoring that the configs for cropped photographs share.
 
 data/photos holds photographs of one kind of subject, each cropped around it. If data/labelled is a
 prepared set with labels, a regression from the landmarks is fitted on one half of its labelled

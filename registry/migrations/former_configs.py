@@ -19,6 +19,7 @@ from registry.config.locations import SHIPPED_CONFIG_DIR
 ARCHIVE = Path(__file__).with_name("former_configs.json.gz")
 # The configs whose model was corrected or replaced -> the keys by which today's model is known.
 CORRECTED = {
+    "factorized_photos.py": ("type",),
     "flow_portraits.py": ("head_finder.type",),
     "keypointgan_faces.py": ("type",),
     "keypointgan_video.py": ("encoder.width",),

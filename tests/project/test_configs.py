@@ -95,7 +95,12 @@ LATER_STAGES = {
     "rodent_keypoints_mixed": "rodent_keypoints_generated",
     "rodent_keypoints_v2": "rodent_keypoints_generated",
 }
-UNTRAINED = {*RECIPES, *LATER_STAGES, *RESCORED}
+# Their finders need real weights, so tests/zoo/training/test_tuning.py runs them.
+FINDING = (
+    *("factorized_photos", "keypointgan_photos"),
+    *(path.stem for path in CONFIGS if path.stem.endswith("_tuning")),
+)
+UNTRAINED = {*FINDING, *RECIPES, *LATER_STAGES, *RESCORED}
 TRAINED = [path.stem for path in CONFIGS if path.stem not in UNTRAINED]
 PARTS_OF_BUNDLED = ("rodent_", "person_")  # here they learn from the sets of own_data
 NEED_MASKS = ("factorized_people_clips",)  # which the set data/video lacks here
@@ -410,8 +415,10 @@ def check_what_it_starts_from_fits(cfg):
     for part, origin in cfg["train"].get("init", {}).items():
         name, _, source = origin.partition(":")
         if name not in cfg.get("origins", {}):
-            stored = zoo.info(name).config["architecture"]["args"][source or part]
-            assert stored["type"] == cfg["model"][part]["type"]
+            stored, own = zoo.info(name).config["architecture"], cfg["model"]
+            if part != "pipeline":
+                stored, own = stored["args"][source or part], own[part]
+            assert stored["type"] == own["type"]
             continue
         first = cfg["origins"][name] if name == GUIDED_START else config(name)
         # a prior may name landmarks afterwards, and a guided start learns from images alone
@@ -444,7 +451,8 @@ def test_every_config_is_consistent(path, tmp_path):
     assert is_recipe(cfg) == (path.stem in RECIPES)
     if not is_recipe(cfg):  # its parts have their own sizes
         check_one_number_changes_every_image_size(path)
-        assert cfg["model"]["type"] in QUICK, "name a config of this pipeline in QUICK"
+        is_run = cfg["model"]["type"] in QUICK or path.stem in FINDING
+        assert is_run, "name a config of this pipeline in QUICK"
 
 
 @for_each(("pipeline", "name"), QUICK.items())

@@ -20,7 +20,10 @@ import registry
 import zoo
 
 FACE_METHODS = ("factorized", "lorenz", "zhang", "sanchez", "autolink", "dve", "imm", "thewlis")
-FACE_CONFIGS = tuple(f"{method}_photos" for method in FACE_METHODS)
+FACE_CONFIGS = tuple(
+    f"{method}_photos_crops" if method == "factorized" else f"{method}_photos"
+    for method in FACE_METHODS
+)
 FACE_DATA = "discovery_aflw"  # the config that has the splits and the protocol
 FACE_SIZE = 64  # as these configs see them
 BASELINES = {"predict_mean": "mean pose", "ridge_pixels": "ridge on pixels"}

@@ -17,6 +17,7 @@ from zoo.catalog import index
 from zoo.errors import ZooError
 
 PLACEMENT_KEYS = ("data.prior.size", "data.prior.fit", "data.prior.units")
+NEEDS_MASKS = "pipelines/articulated"
 # What can teach a model of these pipelines, which has no objective for unlabelled pictures.
 FROM_LABELS = (
     "learns from labels. To teach it your clip, label some frames and run `keypoint-zoo fit SET "
@@ -26,10 +27,6 @@ OTHER_WAYS = {
     "pipelines/ensemble": FROM_LABELS,
     "pipelines/frozen_features": FROM_LABELS,
     "pipelines/student": FROM_LABELS,
-    "pipelines/articulated": (
-        "has learned from the labels of generated people, so unlabelled pictures cannot tune it. "
-        "For a model of your own clip: keypoint-zoo distill {model} {data}"
-    ),
     "pipelines/pose_forecast": (
         "has learned from recorded motion, so pictures cannot tune it. For forecasts of your own "
         "clips: keypoint-zoo train forecast_subject --data {data}"
@@ -74,7 +71,9 @@ def is_model(ref: Any) -> bool:
 
 def _plan_tuning(ref: Any, data: PathLike | None) -> tuple[Path, dict[str, Any]]:
     """Return the config and the options that go on training a model."""
-    from zoo.evaluation.evaluate import find_training_config  # these import torch
+    # these import torch, for which a mistake in a config need not wait
+    from components.data.store.reader import is_prepared
+    from zoo.evaluation.evaluate import find_training_config
     from zoo.models.load import load
 
     if isinstance(ref, str) and index.is_known(ref) and (data is None or not _has_weights(ref)):
@@ -90,6 +89,11 @@ def _plan_tuning(ref: Any, data: PathLike | None) -> tuple[Path, dict[str, Any]]
     values = {"model": shell.quote(name), "data": shell.quote(os.fspath(data))}
     if way := OTHER_WAYS.get(model.package.config["architecture"]["type"]):
         raise ConfigError(f"{name} {way.format(**values)}")
+    if model.package.config["architecture"]["type"] == NEEDS_MASKS and not is_prepared(data):
+        raise ConfigError(
+            f"{name} learns from the masks of a prepared set. Run `keypoint-zoo prepare video "
+            f"{values['data']} --subject person --out data/video`, and give that set as --data."
+        )
     file, trained_with = find_training_config(model, name, True, {})
     written = read_config(file, {})
     if TUNING_VARIABLE in written:

@@ -47,7 +47,8 @@ def test_a_variant_is_one_level_deep_and_reads_alike_in_mmengine():
         if cfg.get("train", {}).get("teacher"):
             del cfg["train"]["init"]  # which names the guided start
         assert cfg == as_mmengine_reads(path), path
-        if "image_pipeline=_base_.model" not in path.read_text():  # which wraps it, unchanged
+        # These wrap their base's model, or go on training it, and so leave it unchanged.
+        if "image_pipeline=_base_.model" not in path.read_text() and "_tuning" not in path.name:
             assert not any(f'_base_ = "{other.name}"' in path.read_text() for other in children)
 
 

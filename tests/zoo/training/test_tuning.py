@@ -1,0 +1,88 @@
+"""``train MODEL --data PICTURES`` and ``--poses``."""
+
+import numpy as np
+import pytest
+import torch
+
+import zoo
+from registry.build import build
+from registry.errors import ConfigError
+from tests.support.pretrained import DINOV2_SMALL, hub_file_or_skip
+from tests.support.tiny.discovery import photograph, write_photographs
+from zoo.catalog import index
+from zoo.training.tuning import NEEDS_MASKS, OTHER_WAYS, load_training_config
+
+pytestmark = pytest.mark.usefixtures("short_summaries", "short_verdicts")
+
+BUNDLED = [entry for entry in index.all_entries().values() if entry.folder]
+WITH_POSES = ("keypointgan-faces", "keypointgan-cats", "keypointgan-upper-body")
+
+
+@pytest.fixture(scope="module")
+def photos(tmp_path_factory):
+    return write_photographs(tmp_path_factory.mktemp("tuning") / "photos", range(12))
+
+
+@pytest.mark.slow
+def test_a_model_goes_on_from_its_weights_and_keeps_its_names(photos, tmp_path):
+    start = zoo.load("keypointgan-puppets")
+    options = {"train.iterations": 1, "train.batch_size": 2, "train.lr": 1e-9}
+    run = zoo.train(start, photos, work_dir=tmp_path / "run", options=options)
+    tuned = zoo.load(run)
+    assert tuned.keypoints["names"] == start.keypoints["names"]
+    for name, weight in start.named_parameters():
+        assert torch.allclose(tuned.get_parameter(name), weight, atol=1e-5)
+    assert [path.name for path in tmp_path.iterdir() if path.is_dir()] == ["run"]
+
+
+def test_a_changed_model_is_not_silently_replaced_by_its_stored_weights(photos):
+    model = zoo.load("factorized-puppets")
+    next(model.parameters()).data += 1
+    with pytest.raises(ConfigError, match="changed since it was loaded"):
+        load_training_config(model, {}, photos)
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("entry", BUNDLED, ids=lambda entry: entry.name)
+def test_every_bundled_model_is_tuned_or_names_the_line_that_adapts_it(entry, photos):
+    hub_file_or_skip(DINOV2_SMALL)
+    if entry.architecture in (*OTHER_WAYS, NEEDS_MASKS):
+        with pytest.raises(ConfigError, match=r"keypoint-zoo (fit|prepare|train) "):
+            load_training_config(entry.name, {}, photos)
+        return
+    cfg = load_training_config(entry.name, {}, photos)
+    assert cfg["train"]["init"] == {"pipeline": entry.name}
+    assert cfg["model"]["type"] == entry.architecture
+    assert not cfg.get("origins")
+    assert bool(cfg["data"].get("finder")) == ("puppets" not in entry.name)
+
+
+@pytest.mark.parametrize("name", WITH_POSES)
+def test_a_package_holds_poses_with_the_keypoints_of_its_model(name):
+    poses = build({"type": "datasets/model_poses", "model": name})
+    keypoints = zoo.info(name).config["keypoints"]
+    assert list(poses.keypoint_names) == keypoints["names"]
+    assert np.abs([poses.keypoints(i) for i in range(len(poses))]).mean() < 0.6
+
+
+def test_poses_without_an_image_size_get_that_of_the_pictures(photos):
+    cfg = load_training_config("keypointgan_cats_crops", {}, photos, photos / "points.csv")
+    assert cfg["data"]["prior"]["size"] == [64, 64]
+    assert cfg["keypoint_names"] == ["red", "green", "blue"]
+    with pytest.raises(ConfigError, match="does not learn from poses"):
+        load_training_config("imm_photos", {}, photos, photos / "points.csv")
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("config", ["keypointgan_photos", "factorized_photos"])
+def test_a_model_of_photographs_finds_its_subject_draws_and_is_saved(config, photos, tmp_path):
+    hub_file_or_skip(DINOV2_SMALL)
+    poses = photos / "points.csv" if config == "keypointgan_photos" else None
+    options = {"train.iterations": 2, "train.batch_size": 2, "data.train_size": 6}
+    run = zoo.train(config, photos, poses=poses, work_dir=tmp_path / "run", options=options)
+    zoo.save(zoo.load(run), tmp_path / "package", name="discs", license="mit")
+    image, centres = photograph(100)
+    wide = np.pad(image, ((0, 0), (64, 0), (0, 0)), mode="edge")
+    found = zoo.predict(tmp_path / "package", wide).xy[0, 0]
+    assert np.linalg.norm(found.mean(axis=0) - centres.mean(axis=0) - (64, 0)) < 10
+    assert np.shape(zoo.swap(tmp_path / "package", wide, photograph(101)[0])) == wide.shape
