@@ -20,6 +20,10 @@ class OptionError(ConfigError):
     """A value that the user has typed is wrong. The text names it, so it needs no config path."""
 
 
+class UnknownKeyError(ConfigError):
+    """An option has a key that its config lacks."""
+
+
 class MissingWeightsError(ConfigError):
     """Pretrained weights cannot be downloaded, or their file does not exist.
 

@@ -14,7 +14,7 @@ from registry.config.runner_keys import UNSUPPORTED_KEYS, check_keys, unsupporte
 from registry.config.sections import SECTION_NAMES
 from registry.config.syntax import YAML_SUFFIXES, read_json
 from registry.config.variables import bound_names
-from registry.errors import ConfigError, did_you_mean, format_error, prefix_errors
+from registry.errors import ConfigError, UnknownKeyError, did_you_mean, format_error, prefix_errors
 from registry.findings import Finding, warn
 from registry.image_size import is_pair, require_square
 from registry.migrations.configs import migrate_config
@@ -164,7 +164,7 @@ def _evaluate(path: Path, variables: Mapping[str, Any], edits: list[Edit] | None
             if key in UNSUPPORTED_KEYS:
                 raise unsupported_key_error(key)
             hint = did_you_mean(key, sorted(assigned))
-            raise ConfigError(f"--cfg-options: there is no key '{key}' in {path}.{hint}")
+            raise UnknownKeyError(f"--cfg-options: there is no key '{key}' in {path}.{hint}")
         if path.suffix.lower() in YAML_SUFFIXES and not file.bases and key not in MERGED_KEYS:
             raise ConfigError(RESOLVED_CONFIG_MESSAGE.format(path, key))
     cfg = _evaluate_at_size(file, variables, edits)

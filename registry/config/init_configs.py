@@ -19,7 +19,7 @@ from registry.config.schedules import follow_init_schedules, without_schedules
 from registry.config.sections import is_recipe
 from registry.config.swaps import find_swaps
 from registry.config.syntax import YAML_SUFFIXES
-from registry.errors import ConfigError, did_you_mean, prefix_errors
+from registry.errors import ConfigError, UnknownKeyError, did_you_mean, prefix_errors
 
 CONFIG_SUFFIXES = (".py", *YAML_SUFFIXES)
 MAX_INIT_DEPTH = 10  # maximum length of a chain of init configs
@@ -164,7 +164,7 @@ def _check_init_options(options: Mapping[str, Any], init_sources: Mapping[str, A
         name = next((name for name in init_sources if target.startswith(f"{name}.")), None)
         if name is None:
             hint = did_you_mean(target.partition(".")[0], init_sources)
-            raise ConfigError(
+            raise UnknownKeyError(
                 f"--cfg-options: '{option}' must have the form origins.NAME.KEY, where NAME is a "
                 f"config that train.init names.{hint or ' It names none.'}"
             )

@@ -85,7 +85,8 @@ def init_config_names(cfg: Mapping[str, Any]) -> list[str]:
 
 def drop_replaced_encoder(cfg: dict[str, Any], options: Mapping[str, Any]) -> None:
     """Remove the config's initial weights for an encoder that ``model.backbone`` replaces."""
-    if options.get("model.backbone") and not any(key.startswith("train.init") for key in options):
+    has_backbone = options.get("model.backbone") or options.get("model.backbone.type")
+    if has_backbone and not any(key.startswith("train.init") for key in options):
         for part in list(get_init_mapping(cfg)):
             if part.partition(".")[0] == "encoder":
                 del cfg["train"]["init"][part]

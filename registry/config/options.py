@@ -7,11 +7,12 @@ from typing import Any
 
 from mmengine.config import Config
 
-from registry.build import find_role, is_component, resolve
+from registry.build import PlainSlot, find_role, get_slot, is_component, resolve
+from registry.composition.misfit import get_node
 from registry.config.option_values import parse_value
 from registry.config.runner_keys import RUNNER_KEYS, UNSUPPORTED_KEYS, unsupported_key_error
 from registry.config.sections import SECTION_NAMES, SECTIONS
-from registry.errors import ConfigError, did_you_mean
+from registry.errors import ConfigError, UnknownKeyError, did_you_mean
 from registry.runtime import shell
 from registry.typecheck import get_arguments
 
@@ -117,7 +118,12 @@ def _redirect(node: Mapping[str, Any], path: str, argument: str) -> str | None:
 
 
 def apply_option(cfg: dict[str, Any], dotted_key: str, value: Any) -> None:
-    """Set one dotted key in place; raise ConfigError if the config has no such key."""
+    """Set one dotted key in place; ``SLOT.type`` begins a new part in a slot that is empty.
+
+    Raises:
+        UnknownKeyError: the config has no such key.
+        ConfigError: the key is not supported, or a new ``type`` is unknown.
+    """
     *parents, last = dotted_key.split(".")
     section = dotted_key.partition(".")[0]
     if section in UNSUPPORTED_KEYS and section not in cfg:
@@ -130,6 +136,10 @@ def apply_option(cfg: dict[str, Any], dotted_key: str, value: Any) -> None:
         named = cfg.get("losses") if section == "losses" else cfg.get(section, {}).get("metrics")
         if parents[-1] not in (named or {}):  # losses.NAME.type=... begins a new one
             return apply_option(cfg, ".".join(parents), {"type": value})
+    if last == "type" and (slot := _find_empty_slot(cfg, parents)):
+        if isinstance(slot, tuple):  # a third party's argument may also take settings with a type
+            resolve(value, ".".join(parents), slot)  # reports a misspelt name, or another role
+        return apply_option(cfg, ".".join(parents), {"type": value})
     adds_part = ".".join(parents) in NAMED_PARTS and isinstance(value, Mapping) and "type" in value
     is_open = section in OPEN_KEYS or adds_part
     node: Any = cfg
@@ -144,13 +154,13 @@ def apply_option(cfg: dict[str, Any], dotted_key: str, value: Any) -> None:
         else:
             candidates = [*node] if isinstance(node, dict) else [*map(str, range(len(node)))]
             candidates += OPEN_KEYS if node is cfg and get_close_matches(key, OPEN_KEYS) else ()
-            raise ConfigError(
+            raise UnknownKeyError(
                 f"--cfg-options: there is no key '{prefix}'.{did_you_mean(key, candidates)}"
             )
     parent_path = ".".join(parents)
     if isinstance(node, list):
         if not (last.isdigit() and int(last) < len(node)):
-            raise ConfigError(
+            raise UnknownKeyError(
                 f"--cfg-options: there is no entry '{dotted_key}'; "
                 f"'{parent_path}' has {len(node)} entries."
             )
@@ -161,13 +171,27 @@ def apply_option(cfg: dict[str, Any], dotted_key: str, value: Any) -> None:
         return
     known_keys = _known_keys(node, parent_path)
     if known_keys is not None and last not in known_keys:
-        raise ConfigError(
+        raise UnknownKeyError(
             f"--cfg-options: there is no key '{dotted_key}'.{did_you_mean(last, known_keys)}"
         )
     if last == "type" and is_component(node) and value != node["type"]:
         role = None if "/" in str(value) else find_role(node["type"], parent_path).name
         resolve(value, parent_path, role)  # reports a misspelt name
     node[last] = deepcopy(value)
+
+
+def _find_empty_slot(cfg: Mapping[str, Any], keys: Sequence[str]) -> Any:
+    """Return what a component's argument accepts, if it can take a part and has none; else None."""
+    path = ".".join(keys[:-1])
+    owner = get_node(cfg, path)
+    if not is_component(owner) or owner.get(keys[-1]) is not None:
+        return None
+    cls = resolve(owner["type"], path)
+    arguments = get_arguments(cls)
+    if arguments is not None and keys[-1] not in arguments:
+        return None
+    slot = get_slot(cls, keys[-1])
+    return None if slot is PlainSlot else slot
 
 
 def _known_keys(node: Mapping[str, Any], path: str) -> set[str] | None:

@@ -52,7 +52,8 @@ class Report(NamedTuple):
 
     Attributes:
         name, checks: the component, and what it has passed.
-        fits: the papers' configs for one's own clips in which a part of your own can be swapped in.
+        fits: the papers' configs for one's own clips in which ``KEY.type=NAME`` swaps in a part of
+            your own, with the checked arguments as further options.
         misfits: each of the others that has a place for its role, with the reason.
     """
 

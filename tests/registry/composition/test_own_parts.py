@@ -72,13 +72,14 @@ class Opaque(nn.Module):
         return self.weight * need(need(outputs, "layers"), "mask").mean()
 
 
+BOTH_FACTORIZED = (FACTORIZED, "factorized_video_paper")
 PARTS = {  # name -> class, arguments, the configs that it fits, and those that it does not
     "bottlenecks/acme/halved": (Halved, {}, ALL, ()),
     "encoders/acme/tiny": (Tiny, {"out_channels": 5}, ALL, ()),
-    "decoders/acme/paint": (Paint, {"in_channels": 5}, (FACTORIZED, KEYPOINTGAN), (FLOW,)),
-    "rasterizers/acme/dots": (Dots, {"image_size": 32}, (FACTORIZED,), (KEYPOINTGAN,)),
-    "compositors/acme/paste": (Paste, {}, (FACTORIZED, KEYPOINTGAN), ()),
-    "losses/acme/opaque": (Opaque, {}, (FACTORIZED,), (KEYPOINTGAN, FLOW)),
+    "decoders/acme/paint": (Paint, {"in_channels": 5}, (*BOTH_FACTORIZED, KEYPOINTGAN), (FLOW,)),
+    "rasterizers/acme/dots": (Dots, {"image_size": 32}, BOTH_FACTORIZED, (KEYPOINTGAN,)),
+    "compositors/acme/paste": (Paste, {}, (*BOTH_FACTORIZED, KEYPOINTGAN), ()),
+    "losses/acme/opaque": (Opaque, {}, BOTH_FACTORIZED, (KEYPOINTGAN, FLOW)),
 }
 
 
@@ -99,6 +100,13 @@ def test_check_names_the_configs_that_a_part_fits(name):
     report = registry.check(name, **arguments)
     assert (report.fits, tuple(dict(report.misfits))) == (fits, misfits)
     assert all(config in repr(report) for config in (*fits, *misfits))
+
+
+def test_a_config_that_check_names_takes_the_swap():
+    name = "compositors/acme/paste"
+    for config in registry.check(name).fits:
+        options = {**STAND_INS.get(config, {}), "model.compositor.type": name}
+        assert isinstance(build_model(registry.load_config(config, options)).compositor, Paste)
 
 
 @pytest.mark.parametrize(
