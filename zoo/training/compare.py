@@ -14,6 +14,7 @@ from registry.advice import public_function
 from registry.config.data_override import locate_data
 from registry.config.loaded import ConfigRef
 from registry.errors import ConfigError
+from registry.findings import Finding
 from registry.io.folders import FileKind, check_output, claim_folder
 from registry.limits import MAX_MINUTES, refuse_above
 from registry.runtime.distributed import init_independent_ranks
@@ -118,7 +119,7 @@ def compare(
     are trained once. Repeating the call keeps finished runs and resumes the others.
 
     A key of ``switches``, ``grid`` or ``options`` applies to all configs. As ``CONFIG:KEY``, it
-    applies to that one.
+    applies to that one. A switch for all skips the configs that have no place for it, with a note.
 
     The rows of a ``table`` keep their own data, metrics and number of steps, and a key of
     ``options`` applies to each row that has it. Before they are trained, a few timed steps give an
@@ -196,13 +197,17 @@ def compare(
         needs_poses = bool(labels or poses) and any(map(takes_poses, configs))
         shared = share_data(data, labels, poses, needs_poses, groups)
         paper = None if table is None else plan_table(table, folder, seeds, options, rehearse)
+        skips: list[Finding] = []
         if paper:
             runs = paper.runs
         else:
             planned = plan_runs(configs, folder, minutes, grid or {}, seeds, shared, options)
             for note in shared.notes if rank == 0 else ():
                 write_line(note)
-            runs = resolve_runs(add_switches(planned, ablate, switches or {}))
+            switched_runs = add_switches(planned, ablate, switches or {}, skips)
+            for note in skips if rank == 0 else ():
+                write_line(note)
+            runs = resolve_runs(switched_runs)
         with claim_folder(folder, rank=rank):
             for run in runs:
                 check_resumable(run)
@@ -226,7 +231,8 @@ def compare(
             switched = {run.group for run in runs if run.switch}
             differences = find_differences(results, references, folder, switched)
             scores = collect_table(paper, results) if paper else None
-            document = write_comparison(results, folder, minutes, differences, shared.notes, scores)
+            notes = [*shared.notes, *skips]
+            document = write_comparison(results, folder, minutes, differences, notes, scores)
             return CompareResult(folder, **document)
 
 

@@ -18,18 +18,21 @@ from registry.config.option_values import split_at_commas
 from registry.config.options import parse_options
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
-from registry.errors import ConfigError, did_you_mean, prefix_errors
+from registry.errors import ConfigError, UnknownKeyError, did_you_mean, prefix_errors
+from registry.findings import Finding
 from registry.limits import MAX_RUNS, refuse_above
 from registry.runtime.progress import write_status
 from registry.training.trial.dry_run import dry_run
 from registry.typecheck import to_plain
 from zoo.training.comparison.ablations import ABLATIONS, PARTS
+from zoo.training.comparison.empty_slots import explain_no_place
 from zoo.training.comparison.shared_data import SharedData, share_a_metric
 
 STEPS_KEY = "train.iterations"
 SEED_KEY = "train.seed"
 # A comparison chooses these settings, unless the user has.
 SCHEDULE_KEYS = ("iterations", "log_every", "panels_every", "checkpoint_every", "evaluate_every")
+SKIP_NOTE = "the switch of {key} skips {config}: {reason}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,15 +170,18 @@ def add_switches(
     runs: Sequence[SweepRun],
     ablate: bool | Collection[str],
     switches: Mapping[str, Any] | Sequence[str],
+    notes: list[Finding] | None = None,
 ) -> list[SweepRun]:
     """Return planned runs, each followed by those that differ from it in one option.
 
     Args:
         runs: from :func:`plan_runs`.
         ablate, switches: as for :func:`zoo.compare`.
+        notes: gains a note on the configs that a switch skips, as they have no place for it.
 
     Raises:
-        ConfigError: no config has a part that is to be taken out, or a config is wrong.
+        ConfigError: no config has a part that is to be taken out, or a place for a switch; the
+            config that a switch names has no place for it; or a config is wrong.
     """
     parts = PARTS if ablate is True else [ablate] if isinstance(ablate, str) else ablate or ()
     if unknown := [part for part in parts if part not in PARTS]:
@@ -184,9 +190,9 @@ def add_switches(
             "any other change as --switch KEY=VALUE."
         )
     titles = list(dict.fromkeys(run.title for run in runs))
-    choices = dict(
-        zip(titles, split_by_config(_read_choices(switches, "--switch"), titles, "--switch"))
-    )
+    given = _read_choices(switches, "--switch")
+    choices = dict(zip(titles, split_by_config(given, titles, "--switch")))
+    addressed = split_by_config({key: None for key in given if ":" in key}, titles, "--switch")
     switched, found = [], set()
     for planned in runs:
         with prefix_errors(planned.group, ConfigError):
@@ -213,7 +219,55 @@ def add_switches(
         )
     refuse_above(MAX_RUNS, len(switched), "configs x --grid x switches x --seeds", "runs")
     _check_names(switched)
-    return switched
+    kept, skips = _load_switched(switched, dict(zip(titles, addressed)))
+    if notes is not None:
+        notes += skips
+    return kept
+
+
+def _load_switched(
+    runs: Sequence[SweepRun], addressed: Mapping[str, Collection[str]]
+) -> tuple[list[SweepRun], list[Finding]]:
+    """Return the runs whose configs have a place for their switch, and notes on the others.
+
+    Args:
+        runs: each switched run comes after the loaded run from which it differs.
+        addressed: the title of each config -> the keys of the switches that name it.
+    """
+    kept: list[SweepRun] = []
+    unswitched: dict[str, Any] = {}
+    skipped: list[tuple[SweepRun, str]] = []
+    notes: dict[tuple[str, str], Finding] = {}  # one for all values and seeds
+    for run in runs:
+        if not run.switch:
+            unswitched = run.load_config()
+        if not run.switch or run.is_ablation:
+            kept.append(run)
+            continue
+        [key] = run.switch
+        with prefix_errors(run.group, ConfigError):
+            try:
+                cfg = run.load_config()
+                reason = explain_no_place(unswitched, cfg, key)
+                brief = reason
+            except UnknownKeyError as error:
+                reason = str(error).removeprefix("--cfg-options: ")
+                brief = "it has no such key."  # without the advice, which is for a misspelt one
+        if not reason:
+            kept.append(replace(run, cfg=cfg))
+        elif key in addressed[run.title]:
+            raise ConfigError(f"--switch: {run.reference} has no place for {key}: {reason}")
+        else:
+            skipped.append((run, reason))
+            values = {"key": key, "config": run.reference, "reason": brief}
+            notes[run.reference, key] = Finding("switch_skipped", SKIP_NOTE, "note", **values)
+    for run, reason in skipped:
+        [key] = run.switch
+        if not any(other.switch == run.switch and not other.is_ablation for other in kept):
+            raise ConfigError(
+                f"--switch: no config has a place for {key}. In {run.reference}: {reason}"
+            )
+    return kept, list(notes.values())
 
 
 def _switch(run: SweepRun, label: str, options: Mapping[str, Any]) -> SweepRun:
