@@ -432,8 +432,9 @@ def api_names():
 
 
 def taught_names():
-    """The dotted names that the manual and the example plugin import or mention."""
+    """The dotted names that the manual and the templates of plugins import or mention."""
     files = [*CURRENT_PAGES, *(ROOT / "examples/plugin").glob("*/*.py")]
+    files += (ROOT / "examples/roles").glob("*.py")
     text = "\n".join(read_page(file) for file in files)
     package = r"(?:zoo|registry|components)"
     imports = re.compile(rf"from ({package}[\w.]*) import ([\w, ]+)")

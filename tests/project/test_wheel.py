@@ -136,6 +136,8 @@ def test_the_wheel_holds_the_packages_and_nothing_else(wheel):
     assert {"registry/py.typed", "components/py.typed", "zoo/py.typed"} < expected
     about = {name for name in names if name.startswith("keypoint_zoo-0.11.0.dist-info/")}
     template = {f"zoo/template/{path}" for path in new_plugin.TEMPLATE_FILES}
+    parts = (ROOT / "examples/roles").glob("*.*")
+    template |= {f"zoo/role_templates/{path.name}" for path in parts}
     assert names - about == expected | configs | template
     assert "keypoint_zoo-0.11.0.dist-info/licenses/LICENSE" in about
     assert entry_points == "[console_scripts]\nkeypoint-zoo = zoo.cli.app:main\n"
@@ -176,6 +178,9 @@ def test_the_installed_package_works_without_the_checkout(python, tmp_path, monk
     made = run(python, "-c", code, cwd=tmp_path).split()
     assert len(made) == len({*new_plugin.TEMPLATE_FILES, ".gitattributes"})
     assert all((tmp_path / "keypoint-zoo-acme" / file).is_file() for file in made)
+    for role, file in ("loss", "apart.py"), ("tracker", "lanes.py"):
+        run(python, "-m", "zoo", "new-plugin", "acme", "--role", role, "--out", role, cwd=tmp_path)
+        assert (tmp_path / role / "keypoint_zoo_acme" / file).is_file()
 
     (row,) = found["predicted"]
     assert (row["frames"], row["table"]) == (1, "found/picture_landmarks.csv")
