@@ -77,6 +77,7 @@ train = dict(
     lr_factors=((0, 0.04), (80, 1.0), (250, 1.0), (800, 0.01)),
     panels_every=400,
     checkpoint_every=400,
+    measure_images=False,  # its finder rejects other pictures
 )
 evaluate = dict(metrics=dict(regression=dict(type="metrics/regression")))
 del _base_.subject_finder, warp

@@ -87,6 +87,7 @@ train = dict(
     lr_factors=((0, 0.04), (100, 1.0), (300, 1.0), (1000, 0.01)),
     panels_every=500,
     checkpoint_every=500,
+    measure_images=False,  # its finder rejects other pictures
 )
 evaluate = dict(metrics=dict(direct=dict(type="metrics/keypoint_error")))
 del _base_.subject_finder

@@ -285,9 +285,8 @@ def _restore_edits(moved: Config, original: Mapping[str, Any], edits: Sequence[E
     for key in (key for edit in edits for key in edit.written if key in values):
         path, _, name = key.rpartition(".")
         parent = nodes.get(path)
-        is_same_part = isinstance(parent, dict) and (
-            parent.get("type") == values.get(f"{path}.type") or name in PAIRING_ARGUMENTS
-        )
-        if is_same_part and not isinstance(values[key], Mapping):
+        if not isinstance(parent, dict) or isinstance(values[key], Mapping):
+            continue
+        if parent.get("type") == values.get(f"{path}.type") or name in PAIRING_ARGUMENTS:
             parent[name] = values[key]
     return moved

@@ -72,4 +72,5 @@ class LandmarkLoss(nn.Module):
         self.valid = is_found.any(dim=1)
         size = offsets.new_tensor(images.shape[:-3:-1])
         offsets = torch.where(is_found[..., None], offsets, 0) * size / (2 * size.max())
-        return offsets.norm(dim=-1).sum() / is_found.sum().clamp_min(1)
+        distances: Tensor = offsets.norm(dim=-1)
+        return distances.sum() / is_found.sum().clamp_min(1)

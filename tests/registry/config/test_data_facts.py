@@ -129,7 +129,9 @@ def test_a_copy_of_the_benchmark_keeps_its_protocol(tmp_path):
 
 def test_a_prepared_set_brings_its_splits(tmp_path):
     ibug_300w.write(tmp_path / "raw")
-    assert main(["prepare", "ibug_300w", "--raw", f"{tmp_path}/raw", "--out", f"{tmp_path}/set"]) == 0
+    assert (
+        main(["prepare", "ibug_300w", "--raw", f"{tmp_path}/raw", "--out", f"{tmp_path}/set"]) == 0
+    )
     data = load_config("imm_celeba", data=tmp_path / "set")["data"]
     assert [data[name]["split"] for name in ("train", "fit", "test")] == ["train", "train", "test"]
     own = load_config("discovery_300w", data=tmp_path / "set")

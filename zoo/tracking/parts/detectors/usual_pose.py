@@ -43,7 +43,8 @@ class UsualPose:
         for frame in frames:
             poses = predict(self._model, frame).xy[0]
             squares = np.reshape([self._fit(xy) for xy in poses if np.isfinite(xy).all()], (-1, 3))
-            found.append(Detections(squares[:, :2], squares[:, 2], np.ones(len(squares))))
+            scores = np.ones(len(squares), np.float32)
+            found.append(Detections(squares[:, :2], squares[:, 2], scores))
         return found
 
     def _fit(self, xy: Array) -> Array:
