@@ -30,5 +30,5 @@ train = dict(
     panels_every=400,
     measure_images=False,
 )
-evaluate = dict(_delete_=True)
+evaluate = dict(crop="detector")
 del _base_.data_command, _base_.root, _base_.face_box

@@ -31,5 +31,5 @@ train = dict(
     panels_every=200,
     measure_images=False,
 )
-evaluate = dict(_delete_=True)
+evaluate = dict(crop="detector", max_items=None)
 del _base_.data_command, _base_.root, _base_.eyes

@@ -35,4 +35,3 @@ train = dict(
     panels_every=500,
     checkpoint_every=500,
 )
-evaluate = dict(_delete_=True)

@@ -23,8 +23,10 @@ from typing import Any
 from registry.build import resolve
 from registry.composition.misfit import find_parts, get_node
 from registry.config.edits import Edit, walk
+from registry.config.own_data import names_location
 from registry.config.prior_skeleton import FROM_LABELS, FROM_PRIOR
 from registry.config.sections import is_recipe
+from registry.framing import SCORED_SPLITS
 from registry.signatures import find_method
 
 Config = dict[str, Any]
@@ -100,7 +102,7 @@ def holds_dataset(root: str, reader: Mapping[str, Any]) -> bool:
     if os.path.abspath(root) == os.path.abspath(str(reader.get("root"))):
         return True
     if reader.get("type") == FRAMES:
-        return _read_about(root).get("reader") == Path(str(reader.get("root"))).name
+        return read_about(root).get("reader") == Path(str(reader.get("root"))).name
     is_copy = find_method(resolve(reader["type"], "data"), "is_copy") if reader else None
     return bool(is_copy and is_copy(Path(root)))
 
@@ -124,14 +126,15 @@ def move_to_pictures(
     if not data or (is_init_config and data.get("annotated")) or (reader and pairing is None):
         return moved
 
-    splits = _read_about(pictures.root).get("splits", ())
+    about = read_about(pictures.root)
+    splits = about.get("splits", ())
     if pairing is not None:
         size = reader.get("image_size") or cfg["image_size"]
         frames = {"type": FRAMES, "root": pictures.root, "image_size": size, **pairing}
         frames |= {"labelled_only": True} if data.get("annotated") else {}
         frames |= {"split": "train"} if "train" in splits else {}
         data["train"] = _wrap_like(data["train"], frames)
-        _replace_scoring(moved, None if is_init_config else frames, splits)
+        _replace_scoring(moved, None if is_init_config else frames, about)
     if not pictures.keeps_keypoints:
         _replace_keypoints(moved, pictures.root if "prior" in splits else None)
     for name in VARIABLE_FACTS:
@@ -211,8 +214,8 @@ def _find_pairing(reader: Mapping[str, Any]) -> Config | None:
     return get_pairing(reader) if get_pairing else None
 
 
-def _read_about(root: str) -> Mapping[str, Any]:
-    """Return the ``reader`` and the ``splits`` of a prepared set; nothing for other pictures."""
+def read_about(root: str) -> Mapping[str, Any]:
+    """Return the ``reader``, ``names`` and ``splits`` of a prepared set; nothing of others."""
     with suppress(OSError, ValueError):  # building the dataset reports a damaged set
         return dict(resolve(FRAMES, "data").read_about(root))
     return {}
@@ -229,15 +232,17 @@ def _wrap_like(dataset: Mapping[str, Any], frames: Mapping[str, Any]) -> Config:
     return {**wrapper, inner: _wrap_like(dataset[inner], frames)}
 
 
-def _replace_scoring(cfg: Config, frames: Mapping[str, Any] | None, splits: Sequence[str]) -> None:
-    """Score a config, in place, on the test split of a set, or else on frames yet to be named."""
+def _replace_scoring(
+    cfg: Config, frames: Mapping[str, Any] | None, about: Mapping[str, Any]
+) -> None:
+    """Score a config, in place, on the test splits of a set, or else on frames yet to be named."""
     data = cfg["data"]
     former_test = data.get("test")
     for key in ("fit", "val", "test", "optional"):
         data.pop(key, None)
     cfg["train"].pop("evaluate_every", None)
     settings = cfg.pop("evaluate", {})
-    metrics = without_dataset_facts(settings.get("metrics", {}))
+    metrics = without_dataset_facts(settings.get("metrics", {}), about.get("names", ()))
     if frames is None or not metrics:
         return
     settings.pop("crop", None)
@@ -248,8 +253,10 @@ def _replace_scoring(cfg: Config, frames: Mapping[str, Any] | None, splits: Sequ
     scored |= {"pair": former["pair"]} if "pair" in former else {}
     data |= make_scored_splits(former_test, scored, metrics, needs_fit="regression" in kinds)
     data["optional"] = ["fit", "test"]
-    if "train" in splits and "test" in splits:
-        for name, split in (("fit", "train"), ("test", "test")):
+    splits = about.get("splits", ())
+    held_out = "test" if "test" in splits else [s for s in splits if s not in ("train", "prior")]
+    if "train" in splits and held_out and (about["names"] or not any(kinds)):
+        for name, split in (("fit", "train"), ("test", held_out)):
             if reader := find_reader(data[name], name)[1]:
                 assert isinstance(reader, dict)
                 reader.pop("half", None)
@@ -280,9 +287,22 @@ def _replace_keypoints(cfg: Config, prepared: str | None) -> None:
 
 
 def _restore_edits(moved: Config, original: Mapping[str, Any], edits: Sequence[Edit]) -> Config:
-    """Put back the single values that the user's files have set, where their parts still exist."""
+    """Put back the datasets and metrics that the user's files name, and their other values."""
+    written = {key: value for edit in edits for key, value in edit.written.items()}
+    for split in ("prior", *SCORED_SPLITS):
+        if names_location(written, split) and split in original["data"]:
+            moved["data"][split] = original["data"][split]
+            moved["data"]["optional"] = [s for s in moved["data"].get("optional", ()) if s != split]
+    if "evaluate" in moved and any(key.startswith("evaluate.metrics.") for key in written):
+        own = {
+            name: metric
+            for name, metric in original["evaluate"]["metrics"].items()
+            if f"evaluate.metrics.{name}" in written
+        }
+        inherited = {k: v for k, v in original["evaluate"]["metrics"].items() if k not in own}
+        moved["evaluate"]["metrics"] = without_dataset_facts(inherited) | own
     values, nodes = dict(walk(original)), {"": moved, **dict(walk(moved))}
-    for key in (key for edit in edits for key in edit.written if key in values):
+    for key in filter(values.__contains__, written):
         path, _, name = key.rpartition(".")
         parent = nodes.get(path)
         if not isinstance(parent, dict) or isinstance(values[key], Mapping):

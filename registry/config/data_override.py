@@ -16,10 +16,10 @@ Its ``data`` section replaces that of the method's config, and so does ``evaluat
 The file may be the config of another method (``--data keypointgan_h36m``). The rules are:
 
 - A variable that both files assign (``image_size``) has the value of the method's config.
-- What belongs to the method stays: ``transforms``, ``train_size`` and ``views``, unless a file
-  without ``model`` has its own; the prior, unless the file has one; and a dataset that is built on
-  another one, its ``frame_dataset`` (clips for a forecast): the file's dataset becomes the inner
-  one.
+- What belongs to the method stays: ``transforms``, ``train_size``, ``views`` and ``finder``,
+  unless a file without ``model`` has its own; the prior, unless the file has one; and a dataset
+  that is built on another one, its ``frame_dataset`` (clips for a forecast): the file's dataset
+  becomes the inner one.
 - ``train`` and ``prior`` are used only by methods that learn from them; a file for evaluation
   needs neither.
 - Configs that ``train.init`` names are trained on the same data and are not scored. One that
@@ -37,6 +37,7 @@ from registry.config.data_facts import (
     find_reader,
     has_other_dataset,
     move_to_pictures,
+    read_about,
 )
 from registry.config.edits import Edit, walk
 from registry.config.files import is_resolved, move_custom_imports, read_config, unused_variables
@@ -105,7 +106,9 @@ def place_pictures(
             "Choose one for recordings, such as discovery_pose, imm_video or imm_photos."
         )
     if dataset.get("type") == "datasets/frames" and not dataset.get("split"):
-        return None, {f"{key}.root": root}
+        splits = () if is_resolved(source) else read_about(root).get("splits", ())
+        split = {f"{key}.split": "train"} if "train" in splits and len(splits) > 1 else {}
+        return None, {f"{key}.root": root, **split}
     paths = {
         key: path for key, path in walk(section, "data.") if key.endswith((".root", ".source"))
     }
@@ -213,7 +216,7 @@ def replace_data(
     for key in ("prior", "prior_size"):
         if key in method_data and "prior" not in new_data:
             new_data[key] = method_data[key]
-    for key in ("train_size", "views"):
+    for key in ("train_size", "views", "finder"):
         if "model" in data_cfg:  # another method's
             new_data.pop(key, None)
         if key in method_data:

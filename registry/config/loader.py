@@ -74,6 +74,7 @@ from registry.config.schedules import rescale_schedules
 from registry.config.sections import check_effort, is_recipe, validate, warn_of_ignored_keys
 from registry.config.total_batch import BATCH_KEY, drop_inherited_total, get_batch_sizes
 from registry.errors import ConfigError
+from registry.framing import unwrap_node
 from registry.type_aliases import PathLike
 from registry.typecheck import to_plain
 
@@ -394,6 +395,7 @@ def _require_named_datasets(cfg: dict[str, Any], options: Mapping[str, Any]) -> 
     for key, value in options.items() if isinstance(optional, list) else ():
         words = key.split(".")
         is_location = len(words) == 2 or words[-1] in LOCATION_KEYS or "/" in str(value)
-        is_unset = words[-1] == "root" and value is None
+        root = unwrap_node(value).get("root", "") if isinstance(value, Mapping) else ""
+        is_unset = (value if words[-1] == "root" else root) is None
         if words[:2] in (["data", "fit"], ["data", "test"]) and is_location and not is_unset:
             cfg["data"]["optional"] = [name for name in cfg["data"]["optional"] if name != words[1]]

@@ -42,8 +42,10 @@ def crop_to_subjects(datasets: LazyDatasets, pipeline: Any, cfg: Mapping[str, An
     elif (finder := getattr(pipeline, "instance_detector", None)) is None:
         raise ConfigError("data.finder: the model has no instance_detector. Name a detector.")
     if not getattr(finder, "is_fitted", True):
-        with use_feature_cache(None):
-            finder.learn_pictures(unwrap_dataset(datasets("train")))
+        frames = unwrap_dataset(datasets("train"))
+        if hasattr(frames, "crop_to_subjects"):  # generated figures are crops already
+            with use_feature_cache(None):
+                finder.learn_pictures(frames)
     settings = parse_section(cfg, "evaluate")
     limits = {"train": datasets.data.train_size, "fit": settings.fit_items}
 

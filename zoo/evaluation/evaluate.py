@@ -190,8 +190,10 @@ def _data_of_frames(
     frames = {"type": "datasets/frames", "root": root, "image_size": size}
     if model.preprocess and not is_prepared(root):
         frames["fit"] = model.preprocess.to_record().get("fit", "stretch")
+    if model.needs_own_crops and model.instance_detector is not None:
+        data["finder"] = "model"
     if without_labels:
-        return {"test": frames}
+        return {"test": frames, "finder": data.get("finder")}
     if (data.get("test") or {}).get("type") == "datasets/motions":
         raise ConfigError(
             f"this model is scored on recorded motion, and '{root}' has frames. Name a file of "
@@ -314,6 +316,9 @@ def find_training_config(
         )
     config_file = config_of_model(config_file, _model_section(model)["model"])
     options = migrate_threshold_overrides(training.get("overrides") or entry.options)
+    written = read_config(config_file, {})
+    for key in ("keypoint_names", "flip_pairs"):  # worked out for the run; the package has them
+        options = options if key in written else {k: v for k, v in options.items() if k != key}
     redacted = [key for key, value in options.items() if '"PATH"' in json.dumps(value)]
     required = [key for key in redacted if key.startswith(("data.test", "data.fit", "evaluate"))]
     if required and not has_data and required[0] not in overrides:

@@ -34,6 +34,7 @@ from zoo.models.publishing.package_run import package_run
 from zoo.models.pull import UNKNOWN_LICENSE
 from zoo.package.reader import check_publishable, open_package
 
+METHOD_KEYS = ("transforms", "train_size", "views", "finder")  # of the section data
 ITERATIONS, LOG_EVERY, PANELS_EVERY = 200, 5, 50
 FRAMES_PER_CLIP = 40
 PRIOR_POSES = 2000
@@ -85,7 +86,7 @@ def rehearsal_config(
         )
     size = train.get("image_size") or cfg.get("image_size", 128)
     figures = {"type": "datasets/figures", "image_size": size, "figures": (1, 1)}
-    new = {key: data[key] for key in ("transforms", "train_size", "views") if key in data}
+    new = {key: data[key] for key in METHOD_KEYS if key in data}
     new["workers"] = data.get("workers", 0)  # all of them, to show if the memory has room for them
     if train:
         frames = {"type": "datasets/frames", "root": str(clips), "image_size": size}

@@ -53,10 +53,10 @@ def load_training_config(
     if is_model(ref):
         ref, start = _plan_tuning(ref, data)
         options = start | options
+    cfg = load_config(ref, options, data=data)
     if poses is None:
-        return load_config(ref, options, data=data)
-    without_poses = load_config(ref, options, data=data)
-    return load_config(ref, _name_poses(without_poses, poses, options) | options, data=data)
+        return cfg
+    return load_config(ref, _name_poses(cfg, poses, options) | options, data=data)
 
 
 def is_model(ref: Any) -> bool:
@@ -160,6 +160,11 @@ def _name_poses(
         raise ConfigError(
             "--poses: this config does not learn from poses. Leave them out, or take one that "
             "does, such as keypointgan_photos or keypointgan_video."
+        )
+    if prior["type"] == "datasets/model_poses":
+        raise ConfigError(
+            f"--poses: {prior['model']} is tuned with its own poses, which fit its crops. Leave "
+            "them out, or train keypointgan_photos for other keypoints."
         )
     if "data.prior.source" in options:
         raise ConfigError("--poses and data.prior.source both name the poses. Give one.")

@@ -121,6 +121,23 @@ def test_what_the_user_has_written_stays(photos, tmp_path):
     assert cfg["data"]["train"]["crop"] == [1, 1, 8, 8]
 
 
+def test_the_test_set_and_the_metric_of_a_users_file_stay_whole(photos, tmp_path):
+    test = {"type": "datasets/frames", "root": "my/test", "image_size": 64}
+    metric = {"type": "metrics/regression", "normaliser": "pixels"}
+    child = tmp_path / "mine.py"
+    child.write_text(
+        f"_base_ = 'factorized_mafl'\ndata = dict(test=dict(_delete_=True, **{test}))\n"
+        f"evaluate = dict(metrics=dict(mine={metric}))"
+    )
+    cfg = load_config(child, data=photos)
+    assert (cfg["data"]["test"], cfg["evaluate"]["metrics"]["mine"]) == (test, metric)
+
+
+def test_the_finder_belongs_to_the_method():
+    assert load_config("factorized_photos", data="imm_photos")["data"]["finder"] == "model"
+    assert "finder" not in load_config("imm_photos", data="factorized_photos")["data"]
+
+
 def test_a_copy_of_the_benchmark_keeps_its_protocol(tmp_path):
     (tmp_path / "Img/img_align_celeba").mkdir(parents=True)
     plain, moved = load_config("imm_celeba"), load_config("imm_celeba", data=tmp_path)
@@ -133,7 +150,9 @@ def test_a_prepared_set_brings_its_splits(tmp_path):
         main(["prepare", "ibug_300w", "--raw", f"{tmp_path}/raw", "--out", f"{tmp_path}/set"]) == 0
     )
     data = load_config("imm_celeba", data=tmp_path / "set")["data"]
-    assert [data[name]["split"] for name in ("train", "fit", "test")] == ["train", "train", "test"]
+    assert (data["train"]["split"], data["fit"]["split"]) == ("train", "train")
+    assert sorted(data["test"]["split"]) == ["challenging", "common", "private"]
+    assert load_config("imm_photos", data=tmp_path / "set")["data"]["train"]["split"] == "train"
     own = load_config("discovery_300w", data=tmp_path / "set")
     assert own["evaluate"] == load_config("discovery_300w")["evaluate"]
 

@@ -10,6 +10,7 @@ from registry.errors import ConfigError
 from tests.support.pretrained import DINOV2_SMALL, hub_file_or_skip
 from tests.support.tiny.discovery import photograph, write_photographs
 from zoo.catalog import index
+from zoo.models.publishing.package_run import package_run
 from zoo.training.tuning import NEEDS_MASKS, OTHER_WAYS, load_training_config
 
 pytestmark = pytest.mark.usefixtures("short_summaries", "short_verdicts")
@@ -33,6 +34,18 @@ def test_a_model_goes_on_from_its_weights_and_keeps_its_names(photos, tmp_path):
     for name, weight in start.named_parameters():
         assert torch.allclose(tuned.get_parameter(name), weight, atol=1e-5)
     assert [path.name for path in tmp_path.iterdir() if path.is_dir()] == ["run"]
+
+
+@pytest.mark.slow
+def test_a_published_model_of_other_pictures_is_scored_and_tuned(photos, tmp_path):
+    options = {"train.iterations": 1, "train.batch_size": 2, "train.measure_images": False}
+    options["losses.perceptual.weights"] = "random"
+    run = zoo.train("imm_puppets", photos, work_dir=tmp_path / "run", options=options)
+    package = package_run(run.work_dir, tmp_path / "package", name="discs", license="mit")
+    labels = {"annotations": str(photos / "points.csv"), "autocrop": False}
+    zoo.prepare(photos, tmp_path / "set", options=labels)
+    assert zoo.evaluate(package, data=tmp_path / "set")[0]["unit"] == "% of image"
+    assert load_training_config(package, {}, photos)["data"]["train"]["root"] == str(photos)
 
 
 def test_a_changed_model_is_not_silently_replaced_by_its_stored_weights(photos):

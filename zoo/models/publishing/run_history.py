@@ -20,6 +20,7 @@ from torch import Tensor, nn
 from components.data.media.own_results import NOTE, png_metadata
 from registry.build import resolve
 from registry.composition.inferences import INFERRED_KEY, NOTES_KEY
+from registry.composition.misfit import get_node
 from registry.config.init_from import GUIDED_START, flatten, init_sources
 from registry.config.loader import load_config
 from registry.config.schedules import find_schedules
@@ -274,7 +275,7 @@ def _find_overrides(cfg: Mapping[str, Any], config: Path, words: Collection[str]
     ]
     # The guided start follows from train.teacher.
     keys = [key for key in keys if (actual.get(key) or expected.get(key)) != GUIDED_START]
-    options = {key: actual.get(key) for key in keys}
+    options = {key: actual.get(key) for key in keys if "." in key or key in actual}
     added = [key for key in keys if _is_new_part(key, expected)]
     removed = [
         key
@@ -290,6 +291,13 @@ def _find_overrides(cfg: Mapping[str, Any], config: Path, words: Collection[str]
         if key.startswith("evaluate.metrics.") and _is_new_part(f"{metric}.", actual):
             del options[key]
             options[metric] = None
+    # A dataset or a metric that has lost an argument, as by --data, is given as a whole.
+    for key in keys:
+        part = ".".join(key.split(".")[: 2 if key.startswith("data.") else 3])
+        is_lost = key.startswith(("data.", "evaluate.metrics.")) and key not in actual
+        if is_lost:
+            options = {k: v for k, v in options.items() if not k.startswith(f"{part}.")}
+            options[part] = get_node(cfg, part)
     # an option can replace a section, but not add a part, or remove a loss or an argument
     for section in ("model", "losses", "train"):
         if any(key.startswith(f"{section}.") for key in (*added, *removed)):

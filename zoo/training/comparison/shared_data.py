@@ -60,7 +60,8 @@ class SharedData:
             raise ConfigError("data.train.half: the second half is the test set. Leave it out.")
         if self.prior and takes_poses(written):
             own |= {f"data.prior.{name}": value for name, value in self.prior.items()}
-            if any(key in options for key in PLACEMENT_KEYS):
+            is_placed = get_node(written, "data.prior.fit") == "square"  # as its finder's crops
+            if is_placed or any(key in options for key in PLACEMENT_KEYS):
                 own = {key: value for key, value in own.items() if key not in PLACEMENT_KEYS}
         options = dict(options)
         for key in [key for key in own if key.endswith(".exclude")]:  # what is held out stays so
