@@ -80,7 +80,7 @@ def test_poses_from_anywhere_come_into_crops_that_follow_the_subject():
         assert np.abs(poses.min(axis=1) + poses.max(axis=1)).max() < 0.1
         assert np.ptp(poses[..., 1], axis=1).mean() == pytest.approx(1.45, abs=0.2)
         assert "warning" not in said
-    assert "unpaired_frames" in check(prior=poses_of(xy, (256, 128), reframe=False))[1]
+    assert "keypointgan_photos" in check(prior=poses_of(xy, (256, 128), reframe=False))[1]
     assert not check(prior=poses_of(POSES))[1]  # these are cropped already
     assert "smaller than a typical pose" in check(prior=poses_of(2 * POSES, (256, 128)))[1]
 
@@ -109,8 +109,8 @@ def test_a_static_crop_is_also_that_of_poses_from_the_same_camera():
         (np.add(POSES, (32, 0)), WIDE, "0.5 times as broad"),
         (63 - POSES, SIZE, "y_up=True"),
         (POSES[..., ::-1], SIZE, "x and y are exchanged"),
-        (POSES + np.linspace(0, 128, 20)[:, None, None], (192, 192), "Train unpaired_frames"),
-        (np.vstack((POSES, 63 - POSES)), SIZE, "Train unpaired_frames"),
+        (POSES + np.linspace(0, 128, 20)[:, None, None], (192, 192), "Train keypointgan_photos"),
+        (np.vstack((POSES, 63 - POSES)), SIZE, "Train keypointgan_photos"),
     ],
 )
 def test_poses_that_do_not_suit_get_a_warning(xy, size, warning):

@@ -70,6 +70,7 @@ def test_no_shipped_config_keeps_a_value_of_its_former_data(path, photos):
         for key, value in values.items():
             if isinstance(value, dict) and "/" in str(value.get("type")):
                 given = {name: each for name, each in value.items() if name != "type"}
+                given |= {"root": "labelled"} if given.get("root", "") is None else {}
                 check_arguments(resolve(value["type"], key), given, key, value["type"])
         if has_new_poses and stage["data"].get("prior"):
             assert stage["keypoint_names"] == NAMES

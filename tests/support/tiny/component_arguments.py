@@ -324,6 +324,11 @@ EXAMPLES = {
         proposer=dict(type="detectors/centernet", **CENTERNET),
         encoder=dict(type="encoders/pretrained", **BACKBONE),
     ),
+    "detectors/common_subject": dict(
+        encoder=dict(type="encoders/pretrained", **BACKBONE), weights="random"
+    ),
+    "detectors/usual_pose": dict(model="keypointgan-upper-body"),
+    "datasets/model_poses": dict(model="keypointgan-cats"),
     "detectors/auto": {},
     "detectors/features": dict(name="test_vit", weights="random", layers=(1,)),
     "detectors/mask_files": dict(folder="masks"),

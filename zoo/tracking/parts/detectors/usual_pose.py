@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 import numpy as np
 from numpy.typing import NDArray
+from torch import nn
 
 from registry.instances import Detections
 from registry.roles import DETECTORS
@@ -13,7 +14,7 @@ from zoo.tracking.inference.predict import predict
 
 
 @DETECTORS.register_module("detectors/usual_pose")
-class UsualPose:
+class UsualPose(nn.Module):
     """The square in which a model's keypoints lie nearest to the mean pose of its prior.
 
     It serves as the ``data.finder`` of a model that searches pictures without a detector.
@@ -29,7 +30,8 @@ class UsualPose:
     """
 
     def __init__(self, *, model: str) -> None:
-        self._model = load(model)
+        super().__init__()
+        self._model = load(model).requires_grad_(False)
         if self._model.usual_pose is None:
             raise ValueError(f"'{model}' knows no mean pose. Take one with bottlenecks/near_prior.")
         usual = self._model.usual_pose.cpu().numpy()
