@@ -6,7 +6,7 @@ draw it from its landmarks, before a background of its own. The subjects need no
 cropped. For the ablation without a mask, set model.compositor.use_mask=False.
 Expects data/photos: keypoint-zoo train factorized_photos --data photos. It needs no label or pose.
 It downloads DINOv2-small (88 MB) and ResNet-18 (47 MB) once, both under Apache-2.0.
-Hardware: one CPU core for about a quarter of an hour.
+Hardware: one CPU core for about 20 minutes.
 Added to the design of factorized-faces, whose subjects all have one pose:
 - The finder learns the subject from the photographs.
 - The pose encoder is a small head on frozen DINOv2 features, which its landmarks must also explain.

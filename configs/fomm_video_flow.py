@@ -11,7 +11,7 @@ paper's second loss, on features around the landmarks, is left out; fomm_vox_flo
 The encoder starts from the landmarks of discovery_teacher.py, which is trained first and uses
 neither labels nor flow. To start from random weights: --cfg-options train.teacher=None
 It downloads DINOv2-small (88 MB) for the teacher, and ResNet-18 (47 MB) for the perceptual loss.
-Hardware: 2 CPU cores or a GPU.
+Hardware: one CPU core for about half an hour.
 """
 
 _base_ = "fomm_video.py"

@@ -62,7 +62,7 @@ def load_training_config(
 def is_model(ref: Any) -> bool:
     """Return whether the first argument of ``train`` is a trained model, and no config or run."""
     if not isinstance(ref, (str, os.PathLike)):
-        return hasattr(ref, "state_dict")
+        return hasattr(ref, "pipeline_class")
     text = os.fspath(ref)
     if text.startswith(("hf:", "dir:")) or Path(text, "manifest.json").is_file():
         return True
@@ -78,7 +78,7 @@ def _plan_tuning(ref: Any, data: PathLike | None) -> tuple[Path, dict[str, Any]]
 
     if isinstance(ref, str) and index.is_known(ref) and (data is None or not _has_weights(ref)):
         raise ConfigError(_explain_name(ref))
-    name = _locate_weights(ref) if hasattr(ref, "state_dict") else os.fspath(ref)
+    name = _locate_weights(ref) if hasattr(ref, "pipeline_class") else os.fspath(ref)
     if data is None:
         raise ConfigError(f"'{name}' is a trained model. To tune it, name your pictures in --data.")
     try:

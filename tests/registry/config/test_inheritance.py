@@ -8,6 +8,7 @@ import yaml
 from mmengine import Config
 
 from registry import ConfigError, load_config
+from registry.config.files import read_config
 from registry.config.options import parse_options
 from registry.config.sections import parse_section
 from tests.support.paths import ROOT
@@ -46,6 +47,8 @@ def test_a_variant_is_one_level_deep_and_reads_alike_in_mmengine():
         cfg = {key: value for key, value in load_config(path).items() if key != "origins"}
         if cfg.get("train", {}).get("teacher"):
             del cfg["train"]["init"]  # which names the guided start
+        if "worked_out" in cfg:  # from the poses of a package, which mmengine does not read
+            cfg = read_config(path, {})
         assert cfg == as_mmengine_reads(path), path
         # These wrap their base's model, or go on training it, and so leave it unchanged.
         if "image_pipeline=_base_.model" not in path.read_text() and "_tuning" not in path.name:

@@ -85,7 +85,7 @@ def test_an_interrupted_call_resumes_exactly(monkeypatch):
 
 def test_wrong_arguments_are_named():
     for arguments, message in (
-        (("imm_puppets", "photos"), "cannot learn from 'photos'"),
+        (("face_finder", "photos"), "cannot learn from 'photos'"),
         (("tiny.py", "clip.mp4"), "'clip.mp4' is no file or folder"),
         (("tiny.py", ["photos"]), "not a list"),
         ((torch.nn.Identity(),), "is no config"),
