@@ -82,7 +82,7 @@ def locate_data(data: PathLike) -> Path | None:
 
 
 def place_pictures(
-    source: Path | Mapping[str, Any], data: PathLike, options: Mapping[str, Any]
+    source: Path | Mapping[str, Any], data: PathLike, *, keeps_keypoints: bool
 ) -> tuple[OtherPictures | None, dict[str, str]]:
     """Return how a config comes to learn from a prepared set, a video or a folder.
 
@@ -97,7 +97,7 @@ def place_pictures(
     edits: list[Edit] = []
     cfg = read_config(source, {}, edits)
     if not is_resolved(source) and has_other_dataset(cfg, edits, root):
-        return OtherPictures(root, keeps_keypoints="train.init.pipeline" in dict(walk(options))), {}
+        return OtherPictures(root, keeps_keypoints), {}
     section = cfg.get("data", {})
     key, dataset = find_reader(section.get("train"), "data.train")
     if "root" not in dataset:

@@ -79,6 +79,7 @@ from registry.type_aliases import PathLike
 from registry.typecheck import to_plain
 
 TUNING_VARIABLE = "tuning"  # of a config: the one that goes on training its model on other pictures
+JOINED_KEY = "train.init.image_pipeline"  # with it, a recipe only joins what has been trained
 IMPORT_KEYS = ("plugins", "custom_imports")
 
 
@@ -122,8 +123,11 @@ def load_config(
     source: Source = ref if isinstance(ref, Mapping) else locate_config(ref)
     pictures = None
     if data is not None and data_file is None:
-        source = _choose_config_for_pictures(source)
-        pictures, root_options = place_pictures(source, data, {**changes, **plain_options(options)})
+        keys = dict(walk({**changes, **plain_options(options)}))
+        if JOINED_KEY not in keys:
+            source = _choose_config_for_pictures(source)
+        is_trained = JOINED_KEY in keys or "train.init.pipeline" in keys
+        pictures, root_options = place_pictures(source, data, keeps_keypoints=is_trained)
         changes = {**changes, **root_options}
     pairs = [*changes.items(), *plain_options(options).items()]
     options = without_merge_marks(order_options(pairs))

@@ -32,6 +32,8 @@ def guess_error(given, wanted):
 
 
 def transformed(name, image, options=None):
+    # These guard networks from random weights, and factorized_photos has pretrained features.
+    name = name.replace("factorized_photos", "factorized_photos_crops")
     nodes = load_config(name, options)["data"]["transforms"]
     batch = Batch(source=image, driving=image, target=image)
     for transform in build(list(nodes), "data.transforms", "transforms"):
@@ -90,9 +92,7 @@ def test_autolink_sees_a_fifth_of_its_target(data):
 @pytest.mark.parametrize("method", ["thewlis", "dve"])
 def test_a_detector_without_a_decoder_cannot_tell_positions_in_a_plain_image(method):
     torch.manual_seed(0)
-    encoder = build(
-        load_config(f"{method}_photos" + "_crops" * (method == "factorized"))["model"]["encoder"]
-    ).eval()
+    encoder = build(load_config(f"{method}_photos")["model"]["encoder"]).eval()
     for parameter in encoder.parameters():
         torch.nn.init.uniform_(parameter, 0, 0.1)
     maps = encoder(torch.full((1, 3, SIDE, SIDE), 0.5)).maps

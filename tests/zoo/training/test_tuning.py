@@ -78,6 +78,15 @@ def test_a_package_holds_poses_with_the_keypoints_of_its_model(name):
     assert np.abs([poses.keypoints(i) for i in range(len(poses))]).mean() < 0.6
 
 
+def test_a_recipe_joins_the_trained_parts_that_it_is_given(photos):
+    parts = ("image_pipeline", "instance_detector")
+    options = {f"train.init.{part}": f"keypointgan-faces:{part}" for part in parts}
+    cfg = load_training_config("keypointgan_faces", options, photos)
+    assert cfg["train"].keys() == {"init"}
+    assert "origins" not in cfg
+    assert cfg["model"] == load_training_config("keypointgan_faces", {}, None)["model"]
+
+
 def test_poses_without_an_image_size_get_that_of_the_pictures(photos):
     cfg = load_training_config("keypointgan_cats_crops", {}, photos, photos / "points.csv")
     assert cfg["data"]["prior"]["size"] == [64, 64]
