@@ -18,7 +18,7 @@ from PIL import Image
 from torch import Tensor, nn
 
 from components.data.media.own_results import NOTE, png_metadata
-from registry.build import resolve
+from registry.build import is_component, resolve
 from registry.composition.inferences import INFERRED_KEY, NOTES_KEY
 from registry.composition.misfit import get_node
 from registry.config.init_from import GUIDED_START, flatten, init_sources
@@ -32,6 +32,7 @@ from registry.migrations.former_configs import config_of_model
 from registry.runtime import shell
 from registry.runtime.progress import write_line
 from registry.training.initial_weights import CREDITS_KEY
+from registry.typecheck import get_arguments
 from zoo.catalog import index
 from zoo.catalog.index_file import ZOO_DIR
 from zoo.catalog.model_refs import CHECKPOINTS, Access
@@ -291,19 +292,31 @@ def _find_overrides(cfg: Mapping[str, Any], config: Path, words: Collection[str]
         if key.startswith("evaluate.metrics.") and _is_new_part(f"{metric}.", actual):
             del options[key]
             options[metric] = None
-    # A dataset or a metric that has lost an argument, as by --data, is given as a whole.
     for key in keys:
-        part = ".".join(key.split(".")[: 2 if key.startswith("data.") else 3])
-        is_lost = key.startswith(("data.", "evaluate.metrics.")) and key not in actual
-        if is_lost:
-            options = {k: v for k, v in options.items() if not k.startswith(f"{part}.")}
-            options[part] = get_node(cfg, part)
+        if key.startswith(("data.", "evaluate.metrics.")) and key not in actual:
+            options = _unset_argument(options, key, cfg)
     # an option can replace a section, but not add a part, or remove a loss or an argument
     for section in ("model", "losses", "train"):
         if any(key.startswith(f"{section}.") for key in (*added, *removed)):
             options = {k: v for k, v in options.items() if not k.startswith(f"{section}.")}
             options[section] = cfg[section]
     return {**variables, **options}
+
+
+def _unset_argument(options: dict[str, Any], key: str, cfg: Mapping[str, Any]) -> dict[str, Any]:
+    """Return options by which a dataset or a metric lacks an argument, as after ``--data``."""
+    words = key.split(".")
+    part = ".".join(words[: 2 if words[0] == "data" else 3])
+    if words[0] != "data" or get_node(cfg, part) is None:  # given as a whole, or removed
+        others = {k: v for k, v in options.items() if not k.startswith(f"{part}.")}
+        return others | {part: get_node(cfg, part)}
+    node = get_node(cfg, ".".join(words[:-1]))
+    if not is_component(node):
+        return options
+    arguments = get_arguments(resolve(node["type"], key))
+    if arguments is None or words[-1] in arguments:
+        return options
+    return {k: v for k, v in options.items() if k != key}  # the option for its type drops it
 
 
 def _is_new_part(key: str, expected: Mapping[str, Any]) -> bool:
