@@ -103,8 +103,10 @@ def test_a_model_of_photographs_finds_its_subject_draws_and_is_saved(config, pho
     options = {"train.iterations": 2, "train.batch_size": 2, "data.train_size": 6}
     run = zoo.train(config, photos, poses=poses, work_dir=tmp_path / "run", options=options)
     zoo.save(zoo.load(run), tmp_path / "package", name="discs", license="mit")
-    image, centres = photograph(100)
-    wide = np.pad(image, ((0, 0), (64, 0), (0, 0)), mode="edge")
-    found = zoo.predict(tmp_path / "package", wide).xy[0, 0]
-    assert np.linalg.norm(np.nanmean(found, axis=0) - centres.mean(axis=0) - (64, 0)) < 20
-    assert np.shape(zoo.swap(tmp_path / "package", wide, photograph(101)[0])) == wide.shape
+    model, (image, centres) = zoo.load(tmp_path / "package"), photograph(101)
+    [found] = model.instance_detector.find_instances([image], 0.5, 1.0)
+    assert np.linalg.norm(found.centers[0] - centres.mean(axis=0)) < 4  # 7 from the middle
+    points = zoo.predict(model, image).xy[0, 0]
+    assert np.linalg.norm(np.nanmean(points, axis=0) - centres.mean(axis=0)) < 6
+    source, driving = (torch.tensor(photograph(i)[0]).movedim(-1, 0)[None] for i in (101, 102))
+    assert model.reconstruct(source, driving).shape == source.shape
