@@ -18,16 +18,16 @@ Differs from the paper: narrow networks, Muon as the optimizer, ResNet-18 in the
 and an adversarial weight of 1 in place of 10, at which the critic pulls the keypoints off the body.
 It downloads DINOv2-small (88 MB) for the teacher, and ResNet-18 (47 MB) for the loss. To train
 with random filters in the loss: --cfg-options losses.perceptual.weights=random
-Hardware: one CPU core for about 50 minutes.
+Hardware: one CPU core for about 40 minutes.
 """
 
 image_size = 64
 keypoint_names = "prior"  # which also sets num_landmarks, and the empty edges
 num_landmarks = 4
-width = 16
+width = 12
 encoder_width = 8
 regressor_width = 8
-critic_width = 16
+critic_width = 8
 edges = ()
 
 model = dict(
@@ -76,7 +76,7 @@ losses = dict(
     points=dict(type="losses/prior_points", weight=0.9),
 )
 data = dict(
-    # the same warp for both frames avoids memorising a few clips
+    # the same warp and colours for both frames avoid memorising a few clips
     transforms=[
         dict(
             type="transforms/tps_pair",
@@ -87,7 +87,15 @@ data = dict(
                 translation_sd=0.05,
                 warp_sd=(0.0, 0.0005),
             ),
-        )
+        ),
+        dict(
+            type="transforms/color_jitter",
+            brightness=0.3,
+            contrast=0.3,
+            saturation=0.4,
+            hue=0.1,
+            pair=True,
+        ),
     ],
     train=dict(type="datasets/frames", root="data/video", image_size=image_size),
     prior=dict(type="datasets/poses", source="data/poses", skeleton="auto"),
