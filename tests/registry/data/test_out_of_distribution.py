@@ -24,6 +24,7 @@ from registry.data.out_of_distribution import (
     load_ood_detector,
     warn_out_of_distribution,
 )
+from registry.training.runner import train
 from tests.support.runs import tiny_config
 from tests.support.zoo_packages import loadable_package, read_config
 from tests.support.zoo_packages import write_config as replace_config
@@ -120,9 +121,17 @@ def test_one_warning_names_the_place():
         warn_out_of_distribution(["x", *[""] * 15])  # 1 % of the images that a model knows
 
 
+@pytest.fixture(scope="module")
+def measured_run(tmp_path_factory):
+    """A run of its own: `tiny_run` measures fewer images if a module shortens its summaries."""
+    folder = tmp_path_factory.mktemp("measured_run")
+    train(tiny_config(folder), folder / "work")
+    return folder / "work"
+
+
 @pytest.mark.slow
-def test_a_run_keeps_what_its_images_look_like(tiny_run, tmp_path):
-    cfg, work = tiny_config(tmp_path), tiny_run
+def test_a_run_keeps_what_its_images_look_like(measured_run, tmp_path):
+    cfg, work = tiny_config(tmp_path), measured_run
     stored = json.loads((work / "usual.json").read_text())
     assert stored["images"] == 24
     data = Puppets(image_size=32, clips=3, frames_per_clip=8)
@@ -142,8 +151,8 @@ def test_a_run_keeps_what_its_images_look_like(tiny_run, tmp_path):
 
 
 @pytest.mark.slow
-def test_a_package_keeps_it_and_older_ones_load(tiny_run, tmp_path):
-    cfg, work = tiny_config(tmp_path), tiny_run
+def test_a_package_keeps_it_and_older_ones_load(measured_run, tmp_path):
+    cfg, work = tiny_config(tmp_path), measured_run
     model = zoo.load(work)
     names = {"name": "tiny", "license": "apache-2.0"}
     saved = zoo.save(model, tmp_path / "tiny", cfg=cfg, **names)
