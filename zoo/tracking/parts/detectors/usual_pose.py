@@ -1,6 +1,8 @@
 """Find the crop in which a trained model sees its subject as it did in training."""
 
+import os
 from collections.abc import Sequence
+from pathlib import Path
 
 import numpy as np
 from numpy.typing import NDArray
@@ -8,6 +10,7 @@ from torch import nn
 
 from registry.instances import Detections
 from registry.roles import DETECTORS
+from registry.runtime.progress import log_to
 from registry.type_aliases import Array
 from zoo.models.load import load
 from zoo.tracking.inference.predict import predict
@@ -43,7 +46,8 @@ class UsualPose(nn.Module):
         """Return the subjects that the model accepts in each frame, at any size."""
         found = []
         for frame in frames:
-            poses = predict(self._model, frame).xy[0]
+            with log_to(Path(os.devnull)):  # the caller counts the frames without a subject
+                poses = predict(self._model, frame).xy[0]
             squares = np.reshape([self._fit(xy) for xy in poses if np.isfinite(xy).all()], (-1, 3))
             scores = np.ones(len(squares), np.float32)
             found.append(Detections(squares[:, :2], squares[:, 2], scores))
