@@ -126,16 +126,6 @@ class FlowPairs(MapStyleDataset):
         if id_sampling:
             self._identity_clips = self._group_clips([name for name, _ in clips])
 
-    def forget_frames(self) -> None:
-        """Drop the flow of former frames, after ``frame_dataset`` has been replaced.
-
-        Raises:
-            ValueError: the flow is read from a folder, and so belongs to the former frames.
-        """
-        if self._cache is not None:
-            raise ValueError("datasets/flow_pairs: stored flow does not fit crops. Set flow='dis'.")
-        self._estimates = OrderedDict()
-
     def __len__(self) -> int:
         return int(self._ends[-1]) if self._identity_clips is None else len(self._identity_clips)
 

@@ -17,6 +17,7 @@ from components.data.sources.cropped_frames import (
     Place,
     find_in_clips,
     find_in_frames,
+    list_stretches,
 )
 from components.data.sources.file_frames import FileFrames
 from components.data.store.reader import STORE_FILE, FrameStore, is_prepared, prepare_hint
@@ -207,6 +208,7 @@ class Frames(MapStyleDataset):
         self._used_stops = middle if half == "first" else lengths
         self._item_ends = np.cumsum(self._used_stops - self._used_starts)
         self._labelled: Array | None = None
+        self._stretches: dict[int, list[range]] | None = None  # if only these of a clip are used
         if labelled_only:
             frames = self._clips.labelled
             clip = np.searchsorted(self._ends, frames, side="right")
@@ -295,20 +297,29 @@ class Frames(MapStyleDataset):
         Args:
             find: returns the square of a picture's subject, or None.
             limit: single pictures are searched one by one, so only this many of them are kept.
-            keeps_all: also keep, whole, the single pictures that show no subject.
+            keeps_all: also keep, whole, the frames that show no subject.
 
         Returns:
             The dataset, the number of its frames with a subject, and that of all searched.
         """
-        cropped = copy(self)
+        cropped, starts = copy(self), self._ends - self._clips.lengths
         if self.pair == "same":
             places = self.list_places(limit)
             squares = find_in_frames(self._clips, places, find)
-            starts, count = self._ends - self._clips.lengths, len(places)
+            count = len(places)
             kept = places if keeps_all else squares
             cropped._labelled = np.array([starts[clip] + t for clip, t in kept], np.int64)
         else:
             squares, count = find_in_clips(self._clips, find), int(self._ends[-1])
+            if not keeps_all and self.pair == "clip":
+                used = {
+                    (clip, t)
+                    for clip, t in squares
+                    if self._used_starts[clip] <= t < self._used_stops[clip]
+                }
+                targets = [place for place in self.list_places(None) if place in used]
+                cropped._labelled = np.array([starts[clip] + t for clip, t in targets], np.int64)
+                cropped._stretches = list_stretches(used)
         cropped._clips = cast(FileFrames, CroppedFrames(self._clips, squares, self.image_size))
         cropped.crop_scale = None  # the masks of a prepared set do not fit the new crops
         vars(cropped).pop("_training_masks", None)
@@ -334,8 +345,17 @@ class Frames(MapStyleDataset):
         return clip, frame - int(self._ends[clip]) + int(self._clips.lengths[clip])
 
     def clip_ranges(self) -> list[tuple[str, range]]:
-        """Return the name of each clip and the indices of its frames, for `image`."""
+        """Return the name of each clip and the indices of its frames, for `image`.
+
+        After `crop_to_subjects`, each stretch that shows the subject counts as a clip.
+        """
         starts = self._ends - self._clips.lengths
+        if self._stretches is not None:
+            return [
+                (self._clips.name(clip), range(starts[clip] + run.start, starts[clip] + run.stop))
+                for clip, runs in self._stretches.items()
+                for run in runs
+            ]
         spans = zip((starts + self._used_starts).tolist(), (starts + self._used_stops).tolist())
         return [(name, range(*span)) for name, span in zip(self._clips.names(), spans)]
 
@@ -481,6 +501,8 @@ class Frames(MapStyleDataset):
 
     def _sample_source(self, clip: int, t: int, rng: np.random.Generator) -> int:
         start, end = int(self._used_starts[clip]), int(self._used_stops[clip])
+        if self._stretches is not None:
+            [(start, end)] = [(run.start, run.stop) for run in self._stretches[clip] if t in run]
         low, high = self.pair_range
         first, last = max(t - high, start), min(t + high + 1, end)
         before, after = range(first, t - low + 1), range(max(t + max(low, 1), first), last)

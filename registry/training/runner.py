@@ -22,7 +22,7 @@ from registry.data.digests import check_training_data
 from registry.data.feature_cache import memory_budget, use_feature_cache
 from registry.data.loader import train_loader
 from registry.data.record_framing import find_differences
-from registry.data.subject_crops import crop_to_subjects
+from registry.data.subject_crops import crop_to_subjects, learn_subject
 from registry.findings import Finding, as_finding
 from registry.io import atomic, provenance
 from registry.runtime.device import select_device, use_device
@@ -257,8 +257,10 @@ def _train(
         build({"type": "hooks/validation", "every": settings.evaluate_every}, "train"),
         *build_hooks(cfg),
     ]
-    if job.data.finder:
+    own_finder = getattr(job.module.pipeline, "instance_detector", None)
+    if job.data.finder or hasattr(own_finder, "learn_pictures"):
         job.state.preload_pipeline()  # a resumed run has its finder in the checkpoint
+        learn_subject(job.datasets, own_finder)  # prediction needs it, even if the data are crops
         crop_to_subjects(job.datasets, job.module.pipeline, cfg)
     if rank == 0:
         for run_dir in (work_dir, *find_init_dirs(cfg, job.setup.init_root).values()):

@@ -6,6 +6,7 @@ from typing import Self
 import torch
 from torch import Tensor, nn
 
+from components.data.media.float_range import check_float_range
 from registry.type_aliases import PathLike
 from zoo.models.find_points import find_in_crops, find_in_pictures
 from zoo.models.inference_methods import autocast_to_weights
@@ -58,13 +59,16 @@ class LandmarkLoss(nn.Module):
             (B, 3, H, W) twice, RGB in [0, 1] -> scalar
 
         Raises:
-            ValueError: the two shapes differ, or are not those of a batch.
+            ValueError: the two shapes differ, or are not those of a batch; or the first targets
+                are on another scale, such as [-1, 1].
         """
         if images.ndim != 4 or images.shape != targets.shape:
             raise ValueError(
                 f"the two batches must have one shape (B, 3, H, W), not {tuple(images.shape)} and "
                 f"{tuple(targets.shape)}."
             )
+        if self.valid is None:  # only once, since the check waits for a GPU
+            check_float_range(targets.detach(), "targets")
         find = find_in_crops if self.crops else find_in_pictures
         with autocast_to_weights(self.model):
             offsets = find(self.model, images).float() - find(self.model, targets).float()

@@ -17,7 +17,12 @@ from zoo.catalog import index
 from zoo.errors import ZooError
 
 PLACEMENT_KEYS = ("data.prior.size", "data.prior.fit", "data.prior.units")
+SKELETON_KEYS = ("data.prior.select", "data.prior.edges")
 NEEDS_MASKS = "pipelines/articulated"
+NO_PACKAGE = (
+    "this model is not from a package. To go on from a run, train its config with the option "
+    "train.init.pipeline=RUN."
+)
 # What can teach a model of these pipelines, which has no objective for unlabelled pictures.
 FROM_LABELS = (
     "learns from labels. To teach it your clip, label some frames and run `keypoint-zoo fit SET "
@@ -51,11 +56,13 @@ def load_training_config(
     """
     options = plain_options(options)
     if is_model(ref):
-        ref, start = _plan_tuning(ref, data)
+        ref, start = _plan_tuning(ref, data, poses is not None)
         options = start | options
-    cfg = load_config(ref, options, data=data)
     if poses is None:
-        return cfg
+        return load_config(ref, options, data=data)
+    # the former poses may lack the keypoints that are selected among the new ones
+    others = {key: value for key, value in options.items() if key not in SKELETON_KEYS}
+    cfg = load_config(ref, others, data=data)
     return load_config(ref, _name_poses(cfg, poses, options) | options, data=data)
 
 
@@ -69,50 +76,78 @@ def is_model(ref: Any) -> bool:
     return isinstance(ref, str) and index.is_known(text.partition("@")[0])
 
 
-def _plan_tuning(ref: Any, data: PathLike | None) -> tuple[Path, dict[str, Any]]:
+def _plan_tuning(ref: Any, data: PathLike | None, has_poses: bool) -> tuple[Path, dict[str, Any]]:
     """Return the config and the options that go on training a model."""
     # these import torch, for which a mistake in a config need not wait
     from components.data.store.reader import is_prepared
     from zoo.evaluation.evaluate import find_training_config
-    from zoo.models.load import load
 
-    if isinstance(ref, str) and index.is_known(ref) and (data is None or not _has_weights(ref)):
-        raise ConfigError(_explain_name(ref))
-    name = _locate_weights(ref) if hasattr(ref, "pipeline_class") else os.fspath(ref)
-    if data is None:
-        raise ConfigError(f"'{name}' is a trained model. To tune it, name your pictures in --data.")
-    try:
-        model = load(name)
-    except ZooError as error:
-        raise ConfigError(str(error)) from error
-    assert model.package is not None
+    name, model = _load_start(ref, data)
+    assert data is not None
     values = {"model": shell.quote(name), "data": shell.quote(os.fspath(data))}
-    if way := OTHER_WAYS.get(model.package.config["architecture"]["type"]):
+    architecture = model.package.config["architecture"]["type"]
+    if way := OTHER_WAYS.get(architecture):
         raise ConfigError(f"{name} {way.format(**values)}")
-    if model.package.config["architecture"]["type"] == NEEDS_MASKS and not is_prepared(data):
+    if architecture == NEEDS_MASKS and not is_prepared(data):
         raise ConfigError(
             f"{name} learns from the masks of a prepared set. Run `keypoint-zoo prepare video "
             f"{values['data']} --subject person --out data/video`, and give that set as --data."
         )
     file, trained_with = find_training_config(model, name, True, {})
     written = read_config(file, {})
+    start = {"train.init": {"pipeline": name}}
     if TUNING_VARIABLE in written:
-        file, trained_with = file.with_stem(written[TUNING_VARIABLE]), {}
-    elif is_recipe(written) or get_node(written, "data.annotated") or not takes_pictures(written):
+        tuning = file.with_stem(written[TUNING_VARIABLE])
+        if _is_like_start(model, read_config(tuning, {})):
+            return tuning, start
+    if is_recipe(written) or get_node(written, "data.annotated") or not takes_pictures(written):
         raise ConfigError(f"{name} {FROM_LABELS.format(**values)}")
-    kept = {k: v for k, v in trained_with.items() if not k.startswith(("data.", "train.init"))}
-    return file, kept | {"train.init": {"pipeline": name}}
+    kept = {
+        key: value
+        for key, value in trained_with.items()
+        if key.startswith("data.transforms") or not key.startswith(("data.", "train.init"))
+    }
+    if has_poses and get_node(written, "data.prior") and model.keypoints.get("names"):
+        # The file may have the model's keypoints in another order, or suggest other limbs.
+        kept["data.prior.select"] = model.keypoints["names"]
+        kept["data.prior.edges"] = model.keypoints.get("edges") or []
+    return file, kept | start
 
 
-def _has_weights(name: str) -> bool:
+def _load_start(ref: Any, data: PathLike | None) -> tuple[str, Any]:
+    """Return the reference of a model that is to be tuned, and the model, which has a package."""
     from zoo.errors import NoWeightsError
     from zoo.models.load import load
 
+    is_entry = isinstance(ref, str) and index.is_known(ref)
+    if is_entry and data is None:
+        raise ConfigError(_explain_name(ref))
+    is_loaded = hasattr(ref, "pipeline_class")
+    name = _locate_weights(ref) if is_loaded else os.fspath(ref)
+    if data is None:
+        raise ConfigError(f"'{name}' is a trained model. To tune it, name your pictures in --data.")
     try:
-        load(name)
-    except NoWeightsError:
-        return False
-    return True
+        model = ref if is_loaded else load(name)
+    except ZooError as error:
+        lacks_weights = is_entry and isinstance(error, NoWeightsError)
+        raise ConfigError(_explain_name(name) if lacks_weights else str(error)) from error
+    if model.package is None:
+        raise ConfigError(NO_PACKAGE)
+    return name, model
+
+
+def _is_like_start(model: Any, tuning: Mapping[str, Any]) -> bool:
+    """Return whether a model has the parts and keypoints of the one that a config tunes."""
+    from zoo.models.architecture import get_architecture
+    from zoo.models.info import info
+
+    def describe(config: Mapping[str, Any]) -> Any:
+        stored = config["architecture"]
+        section = {"model": {"type": stored["type"], **stored["args"]}}
+        return get_architecture(section), config["keypoints"].get("names")
+
+    start = info(tuning["train"]["init"]["pipeline"])
+    return bool(describe(model.package.config) == describe(start.config))
 
 
 def _explain_name(name: str) -> str:
@@ -136,10 +171,7 @@ def _locate_weights(model: Any) -> str:
 
     package = getattr(model, "package", None)
     if package is None:
-        raise ConfigError(
-            "this model is not from a package. To go on from a run, train its config with the "
-            "option train.init.pipeline=RUN."
-        )
+        raise ConfigError(NO_PACKAGE)
     is_bundled = package.root == model.entry.folder
     name = model.entry.name if is_bundled else f"dir:{package.root}"
     stored, own = load(name).state_dict(), model.state_dict()
@@ -168,10 +200,14 @@ def _name_poses(
         )
     if "data.prior.source" in options:
         raise ConfigError("--poses and data.prior.source both name the poses. Give one.")
+    from components.data.store.reader import is_prepared  # imports torch
+
     source = os.path.expanduser(poses)
     named: dict[str, Any] = {"data.prior.source": source}
     if prior["type"] != OWN_POSES["type"]:
         prior, named = OWN_POSES, {"data.prior": OWN_POSES | {"source": source}}
+    elif prior.get("split") and not is_prepared(source):
+        named["data.prior.split"] = None
     is_placed = prior.get("fit") or prior.get("size") or options.keys() & {*PLACEMENT_KEYS}
     if not is_placed and get_node(cfg, "data.train"):
         from zoo.training.pose_placement import place_poses_in  # imports torch

@@ -81,22 +81,31 @@ def find_in_frames(source: Any, places: Sequence[Place], find: FindSquare) -> di
 
 
 def find_in_clips(source: Any, find: FindSquare) -> dict[Place, Array]:
-    """Return a square (3,) for each frame of the clips that show a subject.
+    """Return a square (3,) for each frame whose nearest keyframe shows a subject.
 
     The squares of keyframes are interpolated, so that the crops move smoothly.
     """
     lengths = source.lengths.tolist()
     interval = max(KEYFRAME_INTERVAL, sum(lengths) // MAX_KEYFRAMES)
-    keyframes = [
-        (clip, t)
-        for clip, length in enumerate(lengths)
-        for t in evenly_spaced(length, max(length // interval, 1))
-    ]
+    keyframes = [evenly_spaced(length, max(length // interval, 1)) for length in lengths]
+    places = [(clip, t) for clip, times in enumerate(keyframes) for t in times]
     clips: dict[int, Array] = {}
-    for (clip, t), square in find_in_frames(source, keyframes, find).items():
+    for (clip, t), square in find_in_frames(source, places, find).items():
         clips.setdefault(clip, np.full((lengths[clip], 3), np.nan))[t] = square
-    return {
-        (clip, t): square
-        for clip, squares in clips.items()
-        for t, square in enumerate(interpolate_boxes(squares))
-    }
+    squares = {}
+    for clip, found in clips.items():
+        is_found = np.isfinite(found[keyframes[clip], 0])
+        is_shown = np.interp(np.arange(len(found)), keyframes[clip], is_found) >= 0.5
+        interpolated = interpolate_boxes(found)
+        squares |= {(clip, t): interpolated[t] for t in np.flatnonzero(is_shown).tolist()}
+    return squares
+
+
+def list_stretches(places: Iterable[Place]) -> dict[int, list[range]]:
+    """Return, by clip, the runs of consecutive frames among some places."""
+    stretches: dict[int, list[range]] = {}
+    for clip, t in sorted(places):
+        runs = stretches.setdefault(clip, [])
+        start = runs.pop().start if runs and runs[-1].stop == t else t
+        runs.append(range(start, t + 1))
+    return stretches

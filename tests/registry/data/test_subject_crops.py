@@ -85,6 +85,27 @@ def test_the_crops_of_a_clip_follow_the_subject_between_keyframes(tmp_path):
     assert np.abs(train.sample(8, RNG)["flow"]).max() < 0.05  # 0.06 in the whole frame
 
 
+@pytest.mark.parametrize(
+    "wrapper",
+    [
+        None,
+        {"type": "datasets/flow_pairs", "gaps": [2], "flow": "dis"},
+        {"type": "datasets/clips", "length": 4},
+    ],
+)
+def test_a_training_leaves_out_the_stretch_of_a_clip_without_the_subject(wrapper, tmp_path):
+    # Its keyframes are 0, 15, 30, 44 and 59, and the subject is absent around the third.
+    frames = write_pictures(tmp_path / "clip", [(50, 50)] * 24 + [None] * 13 + [(50, 50)] * 23)
+    node = wrapper | {"frame_dataset": frames} if wrapper else frames
+    datasets = crop(train=node, test=frames)
+    train = datasets("train")
+    for index in np.linspace(0, len(train) - 1, 60).astype(int):
+        item = train.sample(index, RNG)
+        images = item["frames"] if "frames" in item else (item["source"], item["target"])
+        assert all(image.max() == 255 for image in images)
+    assert len(datasets("test")) == 60
+
+
 def test_pictures_without_the_subject_are_refused(tmp_path):
     frames = write_pictures(tmp_path / "photos", [None, None]) | {"pair": "same"}
     with pytest.raises(ConfigError, match="finds no subject in these pictures"):

@@ -53,6 +53,11 @@ def test_pictures_without_a_subject_are_left_out(model, monkeypatch):
     assert loss(0 * pictures, targets) == 0
 
 
+def test_targets_on_another_scale_are_refused(model, images):
+    with pytest.raises(ValueError, match=r"\(images \+ 1\) / 2"):
+        zoo.LandmarkLoss(model, crops=True)(2 * images - 1, 2 * images - 1)
+
+
 def test_other_shapes_are_refused(model, images):
     with pytest.raises(ValueError, match="one shape"):
         zoo.LandmarkLoss(model, crops=True)(images, images[:2])

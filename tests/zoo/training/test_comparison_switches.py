@@ -22,6 +22,7 @@ def switch(tmp_path, text, seeds=1):
         ("model.motion.type=motions/monkeynet", FOMM, IMM),  # no such slot
         ("model.decoder.blocks=1", FOMM, IMM),  # no such argument
         ("losses.flow=None", FOMM, IMM),
+        ("model.rasterizer=None", IMM, FOMM),  # nothing to take out
         ("model.compositor.type=compositors/add", IMM, FOMM),  # empty in both; FOMM draws no pose
         ("model.rasterizer.type=rasterizers/gaussian", IMM, FOMM),  # FOMM would not call it
     ],

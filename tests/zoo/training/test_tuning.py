@@ -48,6 +48,28 @@ def test_a_published_model_of_other_pictures_is_scored_and_tuned(photos, tmp_pat
     assert load_training_config(package, {}, photos)["data"]["train"]["root"] == str(photos)
 
 
+@pytest.mark.slow
+def test_new_poses_for_a_model_are_read_in_the_order_of_its_keypoints(photos, tmp_path):
+    names = zoo.info("keypointgan-puppets").config["keypoints"]["names"]
+    xy = np.random.default_rng(0).uniform(8, 56, (60, len(names), 2))
+    rows = [",".join(["file", *(f"{name}_{axis}" for name in names[::-1] for axis in "xy")])]
+    rows += [",".join([f"{i}.png", *map(str, pose[::-1].ravel())]) for i, pose in enumerate(xy)]
+    (tmp_path / "poses.csv").write_text("\n".join(rows))
+    cfg = load_training_config("keypointgan-puppets", {}, photos, tmp_path / "poses.csv")
+    assert build(cfg["data"]["prior"]).keypoints(0) == pytest.approx(
+        (xy[0] + 0.5) / 32 - 1, abs=1e-5
+    )
+    cfg = load_training_config("keypointgan-puppets", {}, photos, photos / "points.csv")
+    with pytest.raises(ConfigError, match="pelvis"):
+        build(cfg["data"]["prior"])
+
+
+@pytest.mark.slow
+def test_a_run_is_no_package(tiny_run, photos):
+    with pytest.raises(ConfigError, match=r"train\.init\.pipeline=RUN"):
+        load_training_config(f"dir:{tiny_run}", {}, photos)
+
+
 def test_a_changed_model_is_not_silently_replaced_by_its_stored_weights(photos):
     model = zoo.load("factorized-puppets")
     next(model.parameters()).data += 1
@@ -91,6 +113,8 @@ def test_poses_without_an_image_size_get_that_of_the_pictures(photos):
     cfg = load_training_config("keypointgan_cats_crops", {}, photos, photos / "points.csv")
     assert cfg["data"]["prior"]["size"] == [64, 64]
     assert cfg["keypoint_names"] == ["red", "green", "blue"]
+    cfg = load_training_config("keypointgan_cathead", {}, None, photos / "points.csv")
+    assert not cfg["data"]["prior"].get("split")
     with pytest.raises(ConfigError, match="does not learn from poses"):
         load_training_config("imm_photos", {}, photos, photos / "points.csv")
 
@@ -101,6 +125,8 @@ def test_a_model_of_photographs_finds_its_subject_draws_and_is_saved(config, pho
     hub_file_or_skip(DINOV2_SMALL)
     poses = photos / "points.csv" if config == "keypointgan_photos" else None
     options = {"train.iterations": 2, "train.batch_size": 2, "data.train_size": 6}
+    if config == "factorized_photos":  # its finder must learn even if the run takes no crops
+        options["data.finder"] = None
     run = zoo.train(config, photos, poses=poses, work_dir=tmp_path / "run", options=options)
     zoo.save(zoo.load(run), tmp_path / "package", name="discs", license="mit")
     model, (image, centres) = zoo.load(tmp_path / "package"), photograph(101)

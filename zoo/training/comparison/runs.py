@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from registry.composition.misfit import get_node
 from registry.config.files import read_config
 from registry.config.loaded import ConfigRef, get_load_record, source_file
 from registry.config.loader import plain_options
@@ -249,6 +250,8 @@ def _load_switched(
             try:
                 cfg = run.load_config()
                 reason = explain_no_place(unswitched, cfg, key)
+                if run.switch[key] is None and key.startswith("model.") and key.count(".") == 1:
+                    reason = "it has no such part." if get_node(unswitched, key) is None else ""
                 brief = reason
             except UnknownKeyError as error:
                 reason = str(error).removeprefix("--cfg-options: ")

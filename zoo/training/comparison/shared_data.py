@@ -24,13 +24,13 @@ from registry.wording import format_count, list_some
 from zoo.training.comparison.held_out_poses import find_held_out_poses
 from zoo.training.comparison.individuals import describe_guess, guess_individuals, read_individuals
 from zoo.training.pose_placement import PROBE_SIZE, build_quietly, place_poses
+from zoo.training.tuning import PLACEMENT_KEYS
 
 TEST_SHARE = 0.3  # of the labelled clips
 SHARED_METRIC = {"type": "metrics/regression"}  # suits discovered and named points alike
 DIRECT_METRIC = "metrics/keypoint_error"
 SCORING_KEYS = ("data.fit", "data.test", "evaluate")
 FRAME_ARGUMENTS = ("type", "root", "image_size", "fit", "crop")  # scored frames are made alike
-PLACEMENT_KEYS = ("data.prior.size", "data.prior.fit")
 
 
 @dataclass(frozen=True)
