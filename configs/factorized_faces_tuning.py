@@ -1,4 +1,4 @@
-"""Go on training factorized-faces on your own faces, without a label.
+"""factorized-faces, tuned on further faces without a label.
 
 keypoint-zoo train factorized-faces --data clip.mp4 runs this config. The model's finder crops the
 pictures, and the losses are those of factorized_faces_crops.py, all from the first step.

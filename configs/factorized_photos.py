@@ -79,5 +79,5 @@ train = dict(
     checkpoint_every=400,
     measure_images=False,  # its finder rejects other pictures
 )
-evaluate = dict(metrics=dict(regression=dict(type="metrics/regression")))
+evaluate = dict(metrics=dict(regression=dict(type="metrics/regression")), crop="detector")
 del _base_.subject_finder, warp

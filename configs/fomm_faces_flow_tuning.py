@@ -1,4 +1,4 @@
-"""Go on training the forecasts of fomm-faces-flow on your own clips of faces.
+"""fomm-faces-flow, with its forecasts tuned on further clips of faces.
 
 keypoint-zoo train fomm-faces-flow --data clip.mp4 runs this config. The model's finder crops the
 clips, and its LSTM learns how their heads move, as in i2v_grid_crops.py. The landmarks and the

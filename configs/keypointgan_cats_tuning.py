@@ -1,4 +1,4 @@
-"""Go on training keypointgan-cats on your own cats, without a label.
+"""keypointgan-cats, tuned on further cats without a label.
 
 keypoint-zoo train keypointgan-cats --data clip.mp4 runs this config. The model's finder crops the
 pictures, and the losses are those of keypointgan_cats_crops.py, with the poses of its package.

@@ -1,4 +1,4 @@
-"""Go on training keypointgan-faces on your own faces, without a label.
+"""keypointgan-faces, tuned on further faces without a label.
 
 keypoint-zoo train keypointgan-faces --data clip.mp4 runs this config. The model's finder crops the
 pictures, and the losses are those of keypointgan_faces_crops.py, with the poses of its package.

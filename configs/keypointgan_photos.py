@@ -89,5 +89,5 @@ train = dict(
     checkpoint_every=500,
     measure_images=False,  # its finder rejects other pictures
 )
-evaluate = dict(metrics=dict(direct=dict(type="metrics/keypoint_error")))
+evaluate = dict(metrics=dict(direct=dict(type="metrics/keypoint_error")), crop="detector")
 del _base_.subject_finder

@@ -1,4 +1,4 @@
-"""Go on training keypointgan-upper-body on your own clips of people, without a label.
+"""keypointgan-upper-body, tuned on further clips of people without a label.
 
 keypoint-zoo train keypointgan-upper-body --data clips runs this config. The model's search crops
 the clips, and the losses are those of keypointgan_upper_body.py, with the poses of its package.

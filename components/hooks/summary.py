@@ -191,6 +191,8 @@ def summarize_setup(job: Any, start: int) -> Iterator[str]:
     has_total = job.cfg["train"].get("total_batch_size") is not None
     if has_total or num_processes > 1 or settings.micro_batches > 1:
         yield f"  steps: {describe_batch(settings, num_processes)}"
+    if job.data.finder:
+        yield f"  crops: {job.work_dir / 'training.png'}"
     yield f"  log: {job.work_dir / 'log.txt'}"
     if classes := list(describe_mmengine_optimizer(job.cfg)):
         yield f"  learning rate {settings.lr:g}, {', '.join(classes)}"

@@ -20,6 +20,7 @@ from registry.data.loader import (
 from registry.errors import prefix_errors
 from registry.framing import unwrap_dataset
 from registry.roles import DATASETS, ENCODERS
+from registry.runtime.progress import progress_bar
 from registry.signatures import call_optional, find_method
 from registry.subjects import has_training_masks
 
@@ -89,8 +90,11 @@ def fit_to_images(
 def iter_fit_images(dataset: Any, cache: RunCache, device: torch.device) -> Iterator[Tensor]:
     """Yield the batches (B, 3, H, W) of those training images to which parts are fitted."""
     indices = training_subset(len(dataset), cache.train_size, NUM_FIT_IMAGES)
-    for arrays in iter_batches(dataset, indices, BATCH_SIZE):
-        yield need(to_batch(arrays, device), "driving")
+    with progress_bar(len(indices), "studying data.train", "images") as progress:
+        for arrays in iter_batches(dataset, indices, BATCH_SIZE):
+            images = need(to_batch(arrays, device), "driving")
+            yield images
+            progress.update(len(images))
 
 
 def iter_masked_images(

@@ -37,6 +37,7 @@ from registry.errors import ConfigError, format_error
 from registry.io.atomic import atomic_write
 from registry.runtime.precision import EXACT, installation_tag
 from registry.runtime.progress import write_line
+from registry.type_aliases import Array
 
 CHECKSUM_BYTES = 4
 DEFAULT_MEMORY_MB = 512
@@ -179,6 +180,20 @@ class FeatureCache:
             stacked = torch.cat([each for view in views if (each := found[view]) is not None])
         return stacked.to(device).to(dtype).movedim(-1, 1)
 
+    def recall(self, search: Callable[[Array], Array], key: str, picture: Array) -> Array:
+        """Return ``search(picture)``, a few numbers that a slow finder gives, on any device.
+
+        ``key`` is a hexadecimal hash of the finder's weights and settings.
+        """
+        if not self.enabled:
+            return search(picture)
+        name = hashlib.sha256(str(picture.shape).encode() + picture.tobytes()).hexdigest()[:32]
+        file = self.folder / key[:16] / name[:2] / f"{name}.npy"
+        if (found := _read(file)) is None:
+            found = torch.from_numpy(search(picture))
+            self._write(file, found)
+        return found.numpy()
+
     def _load(
         self,
         network: Callable[[Tensor], Tensor],
@@ -219,7 +234,7 @@ class FeatureCache:
     def _write(self, file: Path, features: Tensor) -> None:
         if not self.writable:
             return
-        if not self.announced:
+        if not self.announced and features.ndim > 1:  # what `recall` stores takes no room
             self.announced = True
             size = f"{features.nbytes / 1e6:.2g} MB for each image"
             self.say(f"caching the backbone's features in {self.folder}: {size}")

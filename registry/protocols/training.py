@@ -35,7 +35,8 @@ class Pipeline(Network, Protocol):
         exported_parts: those of ``detector`` and ``renderer`` that ``zoo.export`` may write. Leave
             out a part that searches, since a graph would keep the choices of one example.
         exported_extras: keys in the ``extra`` of its landmarks that an exported detector returns.
-        card_text: what its model card says about it, beyond what follows from its task.
+        card_text: what its model card says about it, beyond what follows from its task. If that
+            depends on its arguments, a class method ``adapt_card_text(arguments)`` returns it.
     """
 
     task: ClassVar[str] = "keypoint-detection"

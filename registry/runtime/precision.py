@@ -34,6 +34,7 @@ MAX_FEATURE_ERROR = 0.15  # relative, in int8; DINOv2-small has 0.05 to 0.1 on p
 NUM_CHECKED_IMAGES = 3
 # Of a recording. Fewer frames do not repay the conversion, or the check on their own images.
 MIN_FRAMES, MIN_CHECKED_FRAMES = 12, 100
+EXACT_DETECTOR = "small errors tip a detector's thresholds"  # why it stays in float32
 
 _requested: ContextVar[str] = ContextVar("precision", default=AUTO)
 
@@ -156,7 +157,12 @@ def choose_precision(
     reason = _explain(precisions[0], begun)
     is_automatic = begun is None and _requested.get() == AUTO
     if is_training and not is_automatic:  # a warm cache needs no conversion, which takes a second
-        found = tuple(NetworkPrecision(name, precisions[0], reason) for name in networks)
+        found = tuple(
+            NetworkPrecision(name, EXACT, EXACT_DETECTOR)
+            if _stays_exact(name, precisions[0])
+            else NetworkPrecision(name, precisions[0], reason)
+            for name in networks
+        )
         return PrecisionPlan(model, precisions[0], found)
     is_checked = is_automatic and (num_frames is None or num_frames >= MIN_CHECKED_FRAMES)
     plan = keep_exact(reason)
@@ -202,15 +208,19 @@ def _explain(precision: str, begun: str | None) -> str:
     return "as this work began" if begun else "as requested"
 
 
+def _stays_exact(name: str, precision: str) -> bool:
+    """Return whether the network at this path is a detector's, which gains little from int8 too."""
+    return precision == INT8 and "instance_detector" in name.split(".")
+
+
 def _convert_networks(
     networks: dict[str, nn.Module], precision: str, is_training: bool
 ) -> tuple[dict[str, nn.Module], dict[str, str]]:
     """Return the copies of some networks in a precision, and why the others have none."""
     copies, refusals = {}, {}
     for name, network in networks.items():
-        if precision == INT8 and "instance_detector" in name.split("."):
-            # It gains little on single frames, too.
-            refusals[name] = "small errors tip a detector's thresholds"
+        if _stays_exact(name, precision):
+            refusals[name] = EXACT_DETECTOR
             continue
         # A frozen network has the mode of its model, but computes the same in both.
         converted = (_ask_for_copy if is_training else convert_network)(network, precision)

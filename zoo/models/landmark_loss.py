@@ -1,12 +1,15 @@
 """A trained model as a loss: the distance between its landmarks in two batches of images."""
 
+import os
 from copy import deepcopy
+from pathlib import Path
 from typing import Self
 
 import torch
 from torch import Tensor, nn
 
 from components.data.media.float_range import check_float_range
+from registry.runtime.progress import log_to
 from registry.type_aliases import PathLike
 from zoo.models.find_points import find_in_crops, find_in_pictures
 from zoo.models.inference_methods import autocast_to_weights
@@ -69,7 +72,7 @@ class LandmarkLoss(nn.Module):
             )
         if self.valid is None:  # only once, since the check waits for a GPU
             check_float_range(targets.detach(), "targets")
-        find = find_in_crops if self.crops else find_in_pictures
+        find = find_in_crops if self.crops else _find_quietly
         with autocast_to_weights(self.model):
             offsets = find(self.model, images).float() - find(self.model, targets).float()
         is_found = offsets.isfinite().all(dim=-1)
@@ -78,3 +81,9 @@ class LandmarkLoss(nn.Module):
         offsets = torch.where(is_found[..., None], offsets, 0) * size / (2 * size.max())
         distances: Tensor = offsets.norm(dim=-1)
         return distances.sum() / is_found.sum().clamp_min(1)
+
+
+def _find_quietly(model: Model, pictures: Tensor) -> Tensor:
+    """Search without a remark on each empty picture, which would flood a training's log."""
+    with log_to(Path(os.devnull)):
+        return find_in_pictures(model, pictures)

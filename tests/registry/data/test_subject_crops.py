@@ -106,6 +106,26 @@ def test_a_training_leaves_out_the_stretch_of_a_clip_without_the_subject(wrapper
     assert len(datasets("test")) == 60
 
 
+class CountingFinder(DiscFinder, torch.nn.Linear):
+    calls = 0
+
+    def find_instances(self, frames, min_score, zoom):
+        self.calls += 1
+        return super().find_instances(frames, min_score, zoom)
+
+
+def test_a_network_searches_a_picture_again_only_if_its_weights_have_changed(tmp_path, monkeypatch):
+    monkeypatch.setenv("KEYPOINT_ZOO_FEATURE_CACHE", str(tmp_path / "cache"))
+    monkeypatch.setattr(Model, "instance_detector", finder := CountingFinder(1, 1))
+    frames = write_pictures(tmp_path / "photos", [(30, 40), None]) | {"pair": "same"}
+    first, second = (crop(train=frames)("train") for _ in range(2))
+    assert (finder.calls, len(second)) == (2, 1)
+    assert np.array_equal(first.image(0), second.image(0))
+    finder.weight.data += 1
+    crop(train=frames)("train")
+    assert finder.calls == 4
+
+
 def test_pictures_without_the_subject_are_refused(tmp_path):
     frames = write_pictures(tmp_path / "photos", [None, None]) | {"pair": "same"}
     with pytest.raises(ConfigError, match="finds no subject in these pictures"):

@@ -10,6 +10,7 @@ from registry.errors import ConfigError
 from tests.support.pretrained import DINOV2_SMALL, hub_file_or_skip
 from tests.support.tiny.discovery import photograph, write_photographs
 from zoo.catalog import index
+from zoo.models.publishing.model_card.description import find_bundled_starts, render_limits
 from zoo.models.publishing.package_run import package_run
 from zoo.training.tuning import NEEDS_MASKS, OTHER_WAYS, load_training_config
 
@@ -129,6 +130,7 @@ def test_a_model_of_photographs_finds_its_subject_draws_and_is_saved(config, pho
         options["data.finder"] = None
     run = zoo.train(config, photos, poses=poses, work_dir=tmp_path / "run", options=options)
     zoo.save(zoo.load(run), tmp_path / "package", name="discs", license="mit")
+    assert "finds subjects in" in (tmp_path / "package/README.md").read_text()
     model, (image, centres) = zoo.load(tmp_path / "package"), photograph(101)
     [found] = model.instance_detector.find_instances([image], 0.5, 1.0)
     assert np.linalg.norm(found.centers[0] - centres.mean(axis=0)) < 4  # 7 from the middle
@@ -136,3 +138,12 @@ def test_a_model_of_photographs_finds_its_subject_draws_and_is_saved(config, pho
     assert np.linalg.norm(np.nanmean(points, axis=0) - centres.mean(axis=0)) < 6
     source, driving = (torch.tensor(photograph(i)[0]).movedim(-1, 0)[None] for i in (101, 102))
     assert model.reconstruct(source, driving).shape == source.shape
+
+
+@pytest.mark.slow
+def test_the_card_of_a_tuned_model_credits_the_data_of_its_start():
+    config = zoo.info("keypointgan-cats").config
+    training = {"dataset": "own", "base": "keypointgan-cats"}
+    config = {**config, "name": "mine", "training": training}
+    assert [entry.name for entry in find_bundled_starts(config)] == ["keypointgan-cats"]
+    assert "Tuned on its author's own data" in render_limits(config, [])

@@ -127,6 +127,16 @@ class Heads(RenderingPipeline):
         self.fills = self.image_pipeline.fills
         self.infers = self.image_pipeline.infers
 
+    @classmethod
+    def adapt_card_text(cls, arguments: Mapping[str, Any]) -> CardText:
+        """Return the card's text, which speaks of heads only if the detector names their kind."""
+        text = cls.card_text
+        if arguments["instance_detector"].get("noun"):
+            return text
+        fields = ("summary", "cropped_subject", "example")
+        words: dict[str, Any] = {n: getattr(text, n).replace("head", "subject") for n in fields}
+        return replace(text, **words)
+
     @staticmethod
     def connect_parts(wiring: Wiring) -> None:
         """Let the image pipeline work out the sizes of its parts."""

@@ -14,6 +14,7 @@ from zoo.errors import PublishRefusedError
 from zoo.formatting import format_number
 from zoo.models.publishing.model_card.description import (
     escape,
+    find_bundled_starts,
     get_backbone_license,
     get_backbones,
     get_card_text,
@@ -138,6 +139,8 @@ def render_card(
     # the catalogue speaks to whoever trains, and a card to whoever downloads
     data_licence = re.sub(r"\byour\b", "its author's", about["data_licence"])
     data_terms = f" The training data: {escape(data_licence)}" if data_licence else ""
+    for start in find_bundled_starts(config):
+        data_terms += f"\n\nIts start, `{start.name}`, learned from: {escape(start.data_licence)}"
     backbone_terms = render_backbone_licences(config)
     sections = [
         f"# {escape(name)}",

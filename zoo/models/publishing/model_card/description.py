@@ -8,6 +8,8 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from zoo.catalog.entry import Entry
+from zoo.catalog.index import all_entries
 from zoo.catalog.overview import TASK_VERBS
 from zoo.errors import PublishRefusedError
 from zoo.formatting import format_number
@@ -109,7 +111,10 @@ def get_card_text(config: Mapping[str, Any]) -> CardText:
     """Return what the pipeline of a package says about itself; nothing if it is not installed."""
     from registry.card_text import CardText  # registry loads mmengine
 
-    text = getattr(_find_pipeline(config), "card_text", None)
+    pipeline = _find_pipeline(config)
+    text = getattr(pipeline, "card_text", None)
+    if adapt := getattr(pipeline, "adapt_card_text", None):
+        text = adapt(config["architecture"]["args"])
     return text if isinstance(text, CardText) else CardText()
 
 
@@ -153,7 +158,8 @@ def render_limits(config: Mapping[str, Any], results: Sequence[Mapping[str, Any]
     if data == "own":  # what the catalogue calls a user's data
         data = "its author's own data"
     untried = "other images were not tried, unless the notes say so"
-    lines = [f"Trained on {escape(data)} only; {untried}." if data else ""]
+    verb = "Tuned" if find_bundled_starts(config) else "Trained"
+    lines = [f"{verb} on {escape(data)} only; {untried}." if data else ""]
     if isinstance(count := config["training"].get("labelled_frames"), int):
         untested = "" if results else ", and not tested"
         lines.append(f"Fitted on {format_count(count, 'labelled frame')}{untested}.")
@@ -241,6 +247,14 @@ def _render_protocols(rows: Sequence[Mapping[str, Any]]) -> str:
         label = f"{inline_code(row['protocol'])}, {inline_code(row['metric'])}"
         lines[f"- {label}: {definition}{provenance}"] = None
     return "\n".join(lines)
+
+
+def find_bundled_starts(config: Mapping[str, Any]) -> list[Entry]:
+    """Return the bundled models from which a model of a user's own data has started."""
+    training = config["training"]
+    names = str(training.get("base")).split(", ") if training.get("dataset") == "own" else ()
+    entries = (all_entries().get(name) for name in names)
+    return [entry for entry in entries if entry and entry.folder]
 
 
 def get_backbones(config: Mapping[str, Any]) -> list[Mapping[str, Any]]:

@@ -48,17 +48,24 @@ class UsualPose(nn.Module):
         for frame in frames:
             with log_to(Path(os.devnull)):  # the caller counts the frames without a subject
                 poses = predict(self._model, frame).xy[0]
-            squares = np.reshape([self._fit(xy) for xy in poses if np.isfinite(xy).all()], (-1, 3))
+            size = np.array(frame.shape[1::-1])
+            fits = [self._fit(xy, size) for xy in poses if np.isfinite(xy).all()]
+            squares = np.reshape(fits, (-1, 3))
             scores = np.ones(len(squares), np.float32)
             found.append(Detections(squares[:, :2], squares[:, 2], scores))
         return found
 
-    def _fit(self, xy: Array) -> Array:
-        """Return x, y and side of the square of a pose (K, 2), by weighted least squares."""
+    def _fit(self, xy: Array, size: Array) -> Array:
+        """Return x, y and side of the square of a pose (K, 2), by weighted least squares.
+
+        The square stays within a picture of this width and height as far as it can, since a
+        repeated border turns an arm at the edge into a long stripe.
+        """
         centre, usual_centre = (np.average(each, 0, self._weights) for each in (xy, self._pose))
-        spreads = [
-            np.average(np.square(offsets).sum(axis=1), weights=self._weights)
-            for offsets in (xy - centre, self._pose - usual_centre)
-        ]
-        half_side = np.sqrt(spreads[0] / spreads[1])
-        return np.append(centre - half_side * usual_centre, 2 * half_side)
+        offsets, usual = xy - centre, self._pose - usual_centre
+        products = [self._weights @ (each * usual).sum(axis=1) for each in (offsets, usual)]
+        half_side = np.clip(products[0] / products[1], 1, size.max() / 2)
+        room = np.maximum(size / 2 - half_side, 0)
+        middle = (size - 1) / 2
+        centre = np.clip(centre - half_side * usual_centre, middle - room, middle + room)
+        return np.append(centre, 2 * half_side)
