@@ -96,10 +96,8 @@ def _plan_tuning(ref: Any, data: PathLike | None, has_poses: bool) -> tuple[Path
     file, trained_with = find_training_config(model, name, True, {})
     written = read_config(file, {})
     start = {"train.init": {"pipeline": name}}
-    if TUNING_VARIABLE in written:
-        tuning = file.with_stem(written[TUNING_VARIABLE])
-        if _is_like_start(model, read_config(tuning, {})):
-            return tuning, start
+    if TUNING_VARIABLE in written and _is_like_bundled(model):  # whose poses that config takes
+        return file.with_stem(written[TUNING_VARIABLE]), start
     if is_recipe(written) or get_node(written, "data.annotated") or not takes_pictures(written):
         raise ConfigError(f"{name} {FROM_LABELS.format(**values)}")
     kept = {
@@ -136,8 +134,8 @@ def _load_start(ref: Any, data: PathLike | None) -> tuple[str, Any]:
     return name, model
 
 
-def _is_like_start(model: Any, tuning: Mapping[str, Any]) -> bool:
-    """Return whether a model has the parts and keypoints of the one that a config tunes."""
+def _is_like_bundled(model: Any) -> bool:
+    """Return whether a model has the parts and keypoints of a bundled one."""
     from zoo.models.architecture import get_architecture
     from zoo.models.info import info
 
@@ -146,8 +144,12 @@ def _is_like_start(model: Any, tuning: Mapping[str, Any]) -> bool:
         section = {"model": {"type": stored["type"], **stored["args"]}}
         return get_architecture(section), config["keypoints"].get("names")
 
-    start = info(tuning["train"]["init"]["pipeline"])
-    return bool(describe(model.package.config) == describe(start.config))
+    own = model.package.config
+    return any(
+        describe(info(entry.name).config) == describe(own)
+        for entry in index.all_entries().values()
+        if entry.folder and entry.architecture == own["architecture"]["type"]
+    )
 
 
 def _explain_name(name: str) -> str:
