@@ -41,7 +41,7 @@ def stages(cfg):
             yield from stages(origin)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @for_each("path", sorted((ROOT / "configs").glob("*.py")))
 def test_no_shipped_config_keeps_a_value_of_its_former_data(path, photos):
     written = read_config(path, {})

@@ -38,7 +38,7 @@ def test_a_child_changes_only_what_it_names(base, tmp_path):
     assert load_config(child) == expected
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_variant_is_one_level_deep_and_reads_alike_in_mmengine():
     # A file in _base_/ holds shared settings and no method, so it does not count as a level.
     children = [path for path in VARIANTS if '_base_ = "_base_/' not in path.read_text()]

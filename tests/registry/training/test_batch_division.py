@@ -96,7 +96,7 @@ def train_in_processes(cfg, folder, count):
     return np.array(read_losses(folder))
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_one_two_and_four_processes_have_the_same_first_20_losses(tmp_path):
     batch = {"train.iterations": 20, "train.batch_size": 2, "train.total_batch_size": 4}
     # At the paper's rate, so small a model multiplies any rounding error by about ten in each step.

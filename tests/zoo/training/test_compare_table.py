@@ -189,7 +189,7 @@ def test_a_row_is_trained_on_its_dataset_and_printed_beside_its_figure(tmp_path,
     assert "| Ours | 2.76 |" in (found.out / "compare.md").read_text()
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.skipif(sys.platform == "win32", reason="it has no SIGKILL")
 def test_a_killed_rehearsal_resumes_and_equals_that_of_two_processes(tmp_path):
     words = [sys.executable, "-c", TWO_ROWS, "compare", "--table", "factorized:2", "--rehearse"]
