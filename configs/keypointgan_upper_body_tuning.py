@@ -8,7 +8,8 @@ It downloads DINOv2-small once (88 MB, Apache-2.0). Hardware: one CPU core for a
 
 _base_ = "keypointgan_upper_body.py"
 
-losses = dict(centre=dict(warmup=0), flow=dict(warmup=0))
+# Real people differ from the generated poses, so a strong prior would pull the points off them.
+losses = dict(adversarial=dict(weight=0.002), centre=None, flow=dict(warmup=0))
 data = dict(
     _delete_=True,
     finder=dict(type="detectors/usual_pose", model="keypointgan-upper-body"),
@@ -29,9 +30,9 @@ data = dict(
 )
 train = dict(
     init=dict(pipeline="keypointgan-upper-body"),
-    iterations=1000,
+    iterations=400,
     lr=2e-3,
-    lr_factors=((0, 0.04), (100, 1.0), (300, 1.0), (1000, 0.01)),
-    panels_every=500,
-    checkpoint_every=500,
+    lr_factors=((0, 0.04), (40, 1.0), (120, 1.0), (400, 0.01)),
+    panels_every=400,
+    checkpoint_every=400,
 )

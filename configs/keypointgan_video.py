@@ -22,7 +22,7 @@ Hardware: one CPU core for about 40 minutes.
 """
 
 image_size = 64
-keypoint_names = "prior"  # which also sets num_landmarks, and the empty edges and flip_pairs
+keypoint_names = "prior"  # which also sets num_landmarks, and the empty edges
 num_landmarks = 4
 width = 12
 encoder_width = 8
@@ -78,7 +78,6 @@ losses = dict(
 data = dict(
     # the same warp and colours for both frames avoid memorising a few clips
     transforms=[
-        dict(type="transforms/flip_pair", time=False, flip_pairs=()),  # if the poses are mirrored
         dict(
             type="transforms/tps_pair",
             driving_warp=dict(
@@ -93,13 +92,13 @@ data = dict(
             type="transforms/color_jitter",
             brightness=0.3,
             contrast=0.3,
-            saturation=0.3,
-            hue=0.05,
+            saturation=0.4,
+            hue=0.1,
             pair=True,
         ),
     ],
     train=dict(type="datasets/frames", root="data/video", image_size=image_size),
-    prior=dict(type="datasets/poses", source="data/poses", skeleton="auto", mirror=True),
+    prior=dict(type="datasets/poses", source="data/poses", skeleton="auto"),
     fit=dict(
         type="datasets/frames",
         root="data/labelled",
