@@ -1,13 +1,15 @@
 """keypointgan-upper-body, tuned on further clips of people without a label.
 
 keypoint-zoo train keypointgan-upper-body --data clips runs this config. The model's search crops
-the clips, and the losses are those of keypointgan_upper_body.py, with the poses of its package.
+the clips. The losses are those of keypointgan_upper_body.py, with the poses of its package, but
+the prior has little weight.
 Expects data/video: a video, or a folder of clips.
-It downloads DINOv2-small once (88 MB, Apache-2.0). Hardware: one CPU core for about 20 minutes.
+It downloads DINOv2-small once (88 MB, Apache-2.0). Hardware: one CPU core for about 25 minutes.
 """
 
 _base_ = "keypointgan_upper_body.py"
 
+model = dict(align_prior=True)  # a crop stays within its frame, so it may be a tight one
 # Real people differ from the generated poses, so a strong prior would pull the points off them.
 losses = dict(adversarial=dict(weight=0.002), centre=None, flow=dict(warmup=0))
 data = dict(

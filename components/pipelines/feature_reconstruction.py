@@ -1,5 +1,6 @@
 """Discover landmarks in single images by reconstructing pretrained features from them."""
 
+from collections.abc import Iterable
 from typing import Any
 
 import torch
@@ -7,9 +8,10 @@ from torch import Tensor
 
 from components.base_pipeline import BasePipeline, read_landmarks
 from components.ops.image.rescale import resize
+from components.ops.stats.procrustes import fit_scale_and_shift
 from components.rendering.select_limbs import select_limbs
 from components.training.decode_features import SOURCE_FEATURES, decode_features, without_background
-from components.training.fit_encoder import fit_to_images, fit_to_prior
+from components.training.fit_encoder import fit_to_images, fit_to_prior, iter_fit_images
 from components.wiring.connections import (
     FEATURES,
     connect_critic,
@@ -25,6 +27,8 @@ from registry.data.loader import RunCache
 from registry.image_size import as_size
 from registry.protocols import Bottleneck, Decoder, Encoder, Prior, Rasterizer
 from registry.roles import PIPELINES
+from registry.runtime.modules import eval_mode
+from registry.signatures import call_optional
 
 
 @PIPELINES.register_module("pipelines/feature_reconstruction")
@@ -52,6 +56,9 @@ class FeatureReconstruction(BasePipeline):
             scores. If positive, ``zoo.predict`` re-crops until the landmarks are framed as in the
             prior, and discards less confident poses. Needs ``bottlenecks/near_prior``, which holds
             the prior's mean pose.
+        align_prior: for an encoder that is trained already. Before the first step, that mean pose
+            is scaled and shifted to the encoder's landmarks in the training images, so that
+            ``zoo.predict`` frames a subject as these images do.
 
     Source: imm sec 3; keypointgan eq 5
     Differs: features instead of pixels, by default from one image instead of a pair; the critic
@@ -73,6 +80,7 @@ class FeatureReconstruction(BasePipeline):
         backbone: Encoder | None = None,
         pairs: bool = False,
         min_rating: float = 0.0,
+        align_prior: bool = False,
     ) -> None:
         super().__init__()
         encoder = on_backbone(encoder, bottleneck, backbone)
@@ -82,6 +90,9 @@ class FeatureReconstruction(BasePipeline):
             raise ValueError("a prior needs a prior_rasterizer, such as rasterizers/skeleton.")
         if min_rating and not hasattr(type(bottleneck), "usual_pose"):
             raise ValueError("min_rating needs bottlenecks/near_prior. Set it to 0.")
+        if align_prior and not min_rating:
+            raise ValueError("align_prior serves the search that min_rating turns on. Set both.")
+        self._aligns_prior = align_prior
         self.encoder = encoder
         self.bottleneck = bottleneck
         self.min_rating = min_rating
@@ -157,7 +168,20 @@ class FeatureReconstruction(BasePipeline):
         if hasattr(self.encoder, "learn_images"):
             mean_pose = None if self.prior is None or poses is None else poses.mean(dim=0)
             fit_to_images(self.encoder, dataset, cache, mean_pose)
+        if self._aligns_prior and poses is not None:
+            device = next(self.parameters()).device
+            self._align_prior(poses, iter_fit_images(dataset, cache, device))
         return dataset
+
+    def _align_prior(self, poses: Tensor, batches: Iterable[Tensor]) -> None:
+        """Give the bottleneck the poses (N, K, 2) at the size and place of the subjects."""
+        with eval_mode(self):
+            found = torch.cat([need(self.predict(each), "landmarks").xy for each in batches])
+        assert self.usual_pose is not None
+        usual = self.usual_pose.cpu().numpy()
+        mean = found.float().mean(dim=0).cpu().numpy()
+        scale, shift = fit_scale_and_shift(mean, usual[:, :2], usual[:, 2])
+        call_optional(self.bottleneck, "learn_prior_poses", scale * poses + poses.new_tensor(shift))
 
     def limbs(self) -> list[tuple[int, int]]:
         """Return the limbs of ``prior_rasterizer``, or else those of ``rasterizer``."""

@@ -49,3 +49,20 @@ def mean_squared_distance(targets: Array, aligned: Array) -> Array:
     squared = np.abs(aligned - targets[:, None]) ** 2
     count = np.isfinite(squared).sum(axis=-1)
     return np.where(count > 0, np.nansum(squared, axis=-1) / count.clip(1), np.inf)
+
+
+def fit_scale_and_shift(
+    target: Array, pose: Array, weights: Array, limits: tuple[float, float] = (0.0, np.inf)
+) -> tuple[float, Array]:
+    """Return the scale and the shift (2,) with which ``scale * pose + shift`` is nearest a target.
+
+    Args:
+        target, pose: (K, 2).
+        weights: (K,), of each point's squared distance.
+        limits: the smallest and the largest scale.
+    """
+    target_centre, centre = (np.average(each, 0, weights) for each in (target, pose))
+    offsets = pose - centre
+    scale = np.sum(weights @ (offsets * (target - target_centre))) / np.sum(weights @ offsets**2)
+    scale = min(max(float(scale), limits[0]), limits[1])
+    return scale, target_centre - scale * centre

@@ -17,7 +17,9 @@ from components.losses.feature_reconstruction import find_unusual
 from components.losses.prior_centre import PriorCentre
 from components.rasterizers.limbs import Limbs
 from registry import ConfigError, load_config
+from registry.build import build
 from registry.contract import Batch, Landmarks, Outputs
+from registry.data.loader import RunCache
 from registry.training.runner import train, train_and_evaluate
 from tests.support.tiny.compare_checkpoints import assert_same
 from tests.support.tiny.discovery import BACKBONE, COLOURS, SIZE
@@ -210,3 +212,15 @@ def test_a_part_out_of_place_is_unusual_but_another_individual_is_not():
     weights = find_unusual(features, torch.ones_like(features))[0, 0]
     assert float(weights[1, 2]) == pytest.approx(45)
     assert float(weights.sum()) == pytest.approx(48)
+
+
+def test_an_aligned_prior_has_the_size_and_place_of_the_found_poses(options, tmp_path, monkeypatch):
+    more = {"model.min_rating": 0.5, "model.align_prior": True}
+    cfg = load_config("keypointgan_frames", options | more)
+    model, prior = build(cfg["model"]), build(cfg["data"]["prior"])
+    mean = torch.tensor(np.mean([prior.keypoints(i) for i in range(len(prior))], axis=0))
+    found = 1.5 * mean + torch.tensor([0.1, -0.2])
+    monkeypatch.setattr(model, "predict", lambda _: Outputs(landmarks=Landmarks(xy=found[None])))
+    frames = build(cfg["data"]["train"]["frame_dataset"])
+    model.prepare(frames, RunCache(tmp_path, "", 0, print, train_size=4, prior=prior))
+    assert torch.allclose(model.usual_pose[:, :2], found, atol=1e-5)

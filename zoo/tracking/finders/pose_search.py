@@ -15,6 +15,7 @@ from typing import NamedTuple
 import numpy as np
 
 from components.ops.confidence import ABSENT_SCORE, MIN_SHOWN_SHARE
+from components.ops.stats.procrustes import fit_scale_and_shift
 from registry.protocols import InstanceDetector
 from registry.type_aliases import Array
 
@@ -286,11 +287,8 @@ class UsualPoseSearch(PoseSearch):
         """Return the box whose shift and scale fit the mean pose, by weighted least squares."""
         xy = detection.peaks[:, 0, :2]
         weights = self.weights * detection.peaks[:, 0, 2]
-        middle, usual_middle = (np.average(each, 0, weights) for each in (xy, self.usual_xy))
-        usual = self.usual_xy - usual_middle
-        scale = np.sum(weights @ (usual * (xy - middle))) / np.sum(weights @ usual**2)
-        scale = max(float(scale), MIN_SIDE / 2)
-        return CropBox(middle - scale * usual_middle, 2 * scale)
+        half_side, center = fit_scale_and_shift(xy, self.usual_xy, weights, (MIN_SIDE / 2, np.inf))
+        return CropBox(center, 2 * half_side)
 
 
 def _lies_on(box: CropBox, known: PoseDetection) -> bool:

@@ -8,6 +8,7 @@ import numpy as np
 from numpy.typing import NDArray
 from torch import nn
 
+from components.ops.stats.procrustes import fit_scale_and_shift
 from registry.instances import Detections
 from registry.roles import DETECTORS
 from registry.runtime.progress import log_to
@@ -61,11 +62,8 @@ class UsualPose(nn.Module):
         The square stays within a picture of this width and height as far as it can, since a
         repeated border turns an arm at the edge into a long stripe.
         """
-        centre, usual_centre = (np.average(each, 0, self._weights) for each in (xy, self._pose))
-        offsets, usual = xy - centre, self._pose - usual_centre
-        products = [self._weights @ (each * usual).sum(axis=1) for each in (offsets, usual)]
-        half_side = np.clip(products[0] / products[1], 1, size.max() / 2)
+        half_side, centre = fit_scale_and_shift(xy, self._pose, self._weights, (1, size.max() / 2))
         room = np.maximum(size / 2 - half_side, 0)
         middle = (size - 1) / 2
-        centre = np.clip(centre - half_side * usual_centre, middle - room, middle + room)
+        centre = np.clip(centre, middle - room, middle + room)
         return np.append(centre, 2 * half_side)
