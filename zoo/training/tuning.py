@@ -137,7 +137,7 @@ def _load_start(ref: Any, data: PathLike | None) -> tuple[str, Any]:
 def _is_like_bundled(model: Any) -> bool:
     """Return whether a model has the parts and keypoints of a bundled one."""
     from zoo.models.architecture import get_architecture
-    from zoo.models.info import info
+    from zoo.package.reader import open_package
 
     def describe(config: Mapping[str, Any]) -> Any:
         stored = config["architecture"]
@@ -146,7 +146,7 @@ def _is_like_bundled(model: Any) -> bool:
 
     own = model.package.config
     return any(
-        describe(info(entry.name).config) == describe(own)
+        describe(open_package(entry.folder, weights=False).config) == describe(own)
         for entry in index.all_entries().values()
         if entry.folder and entry.architecture == own["architecture"]["type"]
     )

@@ -92,7 +92,7 @@ def find_in_clips(source: Any, find: FindSquare) -> dict[Place, Array]:
     clips: dict[int, Array] = {}
     for (clip, t), square in find_in_frames(source, places, find).items():
         clips.setdefault(clip, np.full((lengths[clip], 3), np.nan))[t] = square
-    squares = {}
+    squares: dict[Place, Array] = {}
     for clip, found in clips.items():
         is_found = np.isfinite(found[keyframes[clip], 0])
         is_shown = np.interp(np.arange(len(found)), keyframes[clip], is_found) >= 0.5
