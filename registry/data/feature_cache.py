@@ -15,6 +15,9 @@ While it trains, a run also keeps in memory what its last frozen layer gives for
 Training and evaluation activate a cache, since they see the same images repeatedly. Prediction does
 not. Nothing is stored or read if the variable is ``off``, or on a CUDA device, which would idle
 while the host copies and hashes the images and reads their files. The features are the same.
+
+The folder also holds the crop that a ``data.finder`` has found in each picture. These few numbers
+are stored on a CUDA device too; see :meth:`FeatureCache.recall`.
 """
 
 import hashlib
